@@ -42,7 +42,8 @@ public struct ConnectFixture: Sendable {
         }
         let servers = fixture.api === server ? self.local : self.forwarded
         self.manager = MeshCertificateManager(
-            store: Memory(), isRegistered: { await names.contains($0) }, logger: logger, servers: servers)
+            store: Memory(), isRegistered: { await names.contains($0) },
+            hasTerminatingGateway: { await names.hasTerminatingGateway() }, logger: logger, servers: servers)
         self.fixture.mesh.change { $0.credentials = self.manager }
         self.fixture.serverMesh.change { ($0.authority, $0.credentials) = (self.authority, self.manager) }
     }

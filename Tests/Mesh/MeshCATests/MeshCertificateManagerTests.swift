@@ -38,6 +38,7 @@ private final class MeshWorld: MeshStore {
         var now = UnixSeconds(1_700_000_000)
         /// How far the server's clock is ahead of the agent's, in seconds.
         var ahead: Int64 = 0
+        var uptime: Nanoseconds = .zero
         var isDown = false
         var refusal: String?
         var signed: [String] = []
@@ -68,6 +69,8 @@ private final class MeshWorld: MeshStore {
     func setServerAhead(hours: Int64) { self.state.withLock { $0.ahead = hours * UnixSeconds.hour } }
     func refuse(_ text: String?) { self.state.withLock { $0.refusal = text } }
     func pass(hours: Int64) { self.state.withLock { $0.now = $0.now.adding(seconds: hours * UnixSeconds.hour) } }
+    /// Moves the clock of the deadlines.
+    func passMinute() { self.state.withLock { $0.uptime = $0.uptime + .seconds(60) } }
 
     /// Gives the CA a new root.
     /// - Parameter step: 0 for a CA of another history, whose index may be the same.
@@ -88,15 +91,18 @@ private final class MeshWorld: MeshStore {
         self.state.withLock { $0.gone = isRegistered ? $0.gone.subtracting([service]) : $0.gone.union([service]) }
     }
 
-    func manager(mostLeaves: Int = 512) -> MeshCertificateManager {
+    func manager(mostLeaves: Int = MeshCertificateManager.usualMostLeaves, hasGateway: Bool = false)
+        -> MeshCertificateManager
+    {
         // Pauses are short to make the tests fast. Deadlines use the real clock.
         let surroundings = ClusterSurroundings(
-            now: { SystemClock.now() }, pause: { _ in try await Task.sleep(for: .milliseconds(3)) }, random: { _ in 0 },
+            now: { SystemClock.now() + self.state.withLock { $0.uptime } },
+            pause: { _ in try await Task.sleep(for: .milliseconds(3)) }, random: { _ in 0 },
             executor: nil)
         return MeshCertificateManager(
             store: self,
             isRegistered: { name in !name.hasPrefix("stranger") && !self.state.withLock { $0.gone.contains(name) } },
-            clock: { self.state.withLock { $0.now } },
+            hasTerminatingGateway: { hasGateway }, clock: { self.state.withLock { $0.now } },
             surroundings: surroundings, mostLeaves: mostLeaves,
             logger: Logger(label: "test", factory: { _ in Warnings.Handler(warnings: self.log) }),
             servers: ForwardedMeshQuestions { request, _ throws(ClusterError) in try await self.answer(request) })
@@ -395,6 +401,44 @@ private final class MeshWorld: MeshStore {
         let saved = await later.certificates().filter { $0.kind == .leaf }.map(\.name)
         #expect(saved.contains("stays") && saved.contains("job-70") && saved.count <= 12)
         await later.stop()
+    }
+
+    @Test(arguments: [false, true])
+    func theLeafOfAServiceThatHasLeftLeavesTheFileWithinAMinute(hasGateway: Bool) async throws {
+        let world = try MeshWorld()
+        let manager = world.manager(hasGateway: hasGateway)
+        let staying: String = hasGateway ? "stranger" : "stays"
+        for name in [staying, "job"] { _ = try await manager.leaf(of: name, after: 0, timeout: self.long) }
+        let isSaved = { (name: String) in String(decoding: world.disk ?? [], as: UTF8.self).contains("\"\(name)\"") }
+        try await eventually("the leaf is saved") { isSaved("job") }
+        world.set("job", isRegistered: false)
+        try await eventually("the leaf is no longer saved") {
+            world.passMinute()
+            return !isSaved("job")
+        }
+        #expect(isSaved(staying))
+        await manager.stop()
+    }
+
+    @Test func onlyTheLeavesThatATerminatingGatewayStillAsksForAreRenewed() async throws {
+        let world = try MeshWorld()
+        let manager = world.manager(hasGateway: true)
+        _ = try await manager.leaf(of: "stranger-gone", after: 0, timeout: self.long)
+        let first = try await manager.leaf(of: "stranger", after: 0, timeout: self.long)
+        async let next = manager.leaf(of: "stranger", after: first.index, timeout: self.long)
+        world.pass(hours: 37)
+        #expect(try await next.serial != first.serial)
+        try await eventually("the other leaf is gone") { await !manager.isThere("stranger-gone", after: 0) }
+        #expect(world.signed.count { $0 == "stranger-gone" } == 1)
+        await manager.stop()
+    }
+
+    @Test func hundredsOfRegisteredServicesKeepTheirLeaves() async throws {
+        let world = try MeshWorld()
+        let manager = world.manager()
+        for number in 1...520 { _ = try await manager.leaf(of: "service-\(number)", after: 0, timeout: self.long) }
+        #expect(await manager.isThere("service-1", after: 0))
+        await manager.stop()
     }
 
     @Test func aClientThatAsksBeforeTheStartGetsTheSavedLeaf() async throws {

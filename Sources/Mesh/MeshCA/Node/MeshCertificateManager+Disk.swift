@@ -42,8 +42,9 @@ extension MeshCertificateManager {
         }
         self.cached = self.cached ?? saved.roots
         self.lastIndex = max(self.lastIndex, saved.lastIndex)
+        // The file does not say which leaves are those of a terminating gateway.
         for leaf in saved.leaves.prefix(self.mostLeaves) where self.entries[leaf.leaf.service]?.cached == nil {
-            self.entries[leaf.leaf.service, default: Entry(lastUse: 0)].cached = leaf
+            self.entries[leaf.leaf.service, default: Entry(lastUse: 0, representedAt: self.clock())].cached = leaf
         }
         self.wakeAll()
     }

@@ -7,7 +7,12 @@ extension MeshCertificateManager {
     /// Runs until it is cancelled or no entry is left.
     func renewInTime() async {
         defer { self.renewing = nil }
+        var lastSweep: Instant = self.surroundings.now()
         while !Task.isCancelled, !self.entries.isEmpty {
+            if self.surroundings.now().since(lastSweep) >= .seconds(30) {
+                lastSweep = self.surroundings.now()
+                await self.sweep()
+            }
             self.askForDue()
             self.warn()
             // Check more often if a service has no leaf yet, because someone waits for it.
@@ -29,6 +34,7 @@ extension MeshCertificateManager {
         let now = self.surroundings.now()
         let time = self.clock()
         var room = Self.mostAsked - self.entries.values.count { $0.isAsked }
+        if room <= 0 { return }
         let due = self.entries.filter { !$0.value.isAsked && $0.value.nextAttempt <= now && $0.value.isDue(at: time) }
         for (name, _) in due.sorted(by: { $0.value.renewAt < $1.value.renewAt }) {
             if room <= 0 { return }
@@ -38,12 +44,12 @@ extension MeshCertificateManager {
         }
     }
 
-    /// For this many seconds after a client has asked, its token is used for renewals. A blocking query takes ten
-    /// minutes at most.
+    /// For this many seconds after a client has asked, its token is used for renewals. The same holds for the request of a
+    /// terminating gateway. A blocking query takes ten minutes at most.
     private static let clientLife: Int64 = 3600
 
     private func renew(_ name: String) async {
-        let isRegistered = await self.isRegistered(name)
+        let isRegistered: Bool = await self.isServed(name, since: self.clock().adding(seconds: -Self.clientLife))
         if let client = self.entries[name]?.client, client.askedAt.adding(seconds: Self.clientLife) < self.clock() {
             self.entries[name]?.client = nil
         }
@@ -51,7 +57,7 @@ extension MeshCertificateManager {
         guard isRegistered || token != nil else {
             // The service was deregistered, and nobody asks for its certificate. It is not renewed and expires.
             self.entries[name] = nil
-            self.wakeAll()
+            self.wake(name)
             return self.save()
         }
         self.note(name, isRegistered: isRegistered)
@@ -61,7 +67,7 @@ extension MeshCertificateManager {
             self.fail(name, error)
         }
         self.entries[name]?.isAsked = false
-        self.wakeAll()
+        self.wake(name)
     }
 
     private func store(_ cached: CachedLeaf, for name: String) {
@@ -96,7 +102,7 @@ extension MeshCertificateManager {
         guard entry.failures + 1 >= Self.timeLimit, !isLoggedByXds, self.warnings[name] != "\(error)" else {
             return self.logger.debug("no certificate for a service", metadata: metadata)
         }
-        if self.warnings.count >= self.mostLeaves {
+        if self.warnings.count >= self.entries.count + self.mostUnregistered {
             self.warnings = self.warnings.filter { self.entries[$0.key] != nil }
         }
         self.warnings[name] = "\(error)"
@@ -206,7 +212,8 @@ extension MeshCertificateManager {
     private func warn() {
         let now = self.clock()
         for (name, entry) in self.entries {
-            guard let cached = entry.cached else { continue }
+            // Without a client, the leaf of a service that has left is about to be removed.
+            guard let cached = entry.cached, !entry.isUnregistered || entry.client != nil else { continue }
             let left = cached.leaf.notAfter.rawValue - now.rawValue
             guard left <= cached.life / 5 else { continue }
             if let last = entry.lastWarning, now.rawValue - last.rawValue < max(60, cached.life / 20) { continue }

@@ -26,12 +26,16 @@ public actor MeshCertificateManager: MeshCredentials {
         var client: (token: String, askedAt: UnixSeconds)?
         /// True if the service is not registered here, or no longer. Such a leaf is not saved.
         var isUnregistered = false
+        /// When a proxy last asked for the leaf without a registration of the service. Only a terminating gateway may do so.
+        var representedAt: UnixSeconds?
     }
 
     let servers: any MeshQuestions
     let store: any MeshStore
     /// Returns whether this agent has registered a service or a proxy for it.
     let isRegistered: @Sendable (String) async -> Bool
+    /// A terminating gateway represents other services. Only the servers know which ones, so it may ask for any.
+    let hasTerminatingGateway: @Sendable () async -> Bool
     let clock: @Sendable () -> UnixSeconds
     let surroundings: ClusterSurroundings
     let logger: Logger
@@ -43,8 +47,8 @@ public actor MeshCertificateManager: MeshCredentials {
     /// The index of the newest leaf.
     var lastIndex: UInt64 = 0
     private var lastUse: UInt64 = 0
-    /// How many calls wait for the leaf of each service.
-    private(set) var waiting: [String: Int] = [:]
+    /// The calls that wait for the leaf of each service. A new leaf wakes only its own, because there may be thousands.
+    private(set) var waiting: [String: (count: Int, waiters: Waiters)] = [:]
     /// Why a service has no new leaf, as the log has said it. It outlives the entries, because clients ask again and again.
     var warnings: [String: String] = [:]
     private var hasWarnedOfLimit = false
@@ -56,34 +60,43 @@ public actor MeshCertificateManager: MeshCredentials {
     private var isStopped = false
     var isUnsaved = false
     var saving: Task<Void, Never>?
-    private let waiters = Waiters(atMost: 10_000)
+    private static let mostWaiters: Int = 10_000
+    /// The calls that wait for the roots.
+    private let waiters = Waiters(atMost: MeshCertificateManager.mostWaiters)
 
     /// The maximum number of leaves. Beyond it, the least recently used one is removed.
     let mostLeaves: Int
+    /// An agent accepts 4,096 services, and a terminating gateway represents 400. The leaves must fit into the 16 MiB of `MeshFile`.
+    public static let usualMostLeaves: Int = 5_000
     /// How many of the leaves may belong to services that are not registered here. These never displace the others.
-    var mostUnregistered: Int { max(1, self.mostLeaves / 4) }
+    var mostUnregistered: Int { max(1, min(128, self.mostLeaves / 4)) }
     /// After this many failures in a row, which take 3 to 6 s, a failure is more than the delay of a new registration.
     static let timeLimit = 6
     /// The maximum number of simultaneous requests for leaves.
     static let mostAsked = 8
 
     public init(
-        store: any MeshStore, isRegistered: @escaping @Sendable (String) async -> Bool, logger: Logger,
+        store: any MeshStore, isRegistered: @escaping @Sendable (String) async -> Bool,
+        hasTerminatingGateway: @escaping @Sendable () async -> Bool = { false }, logger: Logger,
         servers: any MeshQuestions
     ) {
         self.init(
-            store: store, isRegistered: isRegistered, clock: { .now() }, surroundings: .process, logger: logger,
+            store: store, isRegistered: isRegistered, hasTerminatingGateway: hasTerminatingGateway, clock: { .now() },
+            surroundings: .process, logger: logger,
             servers: servers)
     }
 
     public init(
         store: any MeshStore, isRegistered: @escaping @Sendable (String) async -> Bool,
-        clock: @escaping @Sendable () -> UnixSeconds, surroundings: ClusterSurroundings, mostLeaves: Int = 512,
+        hasTerminatingGateway: @escaping @Sendable () async -> Bool = { false },
+        clock: @escaping @Sendable () -> UnixSeconds, surroundings: ClusterSurroundings,
+        mostLeaves: Int = MeshCertificateManager.usualMostLeaves,
         logger: Logger, servers: any MeshQuestions
     ) {
         self.store = store
         self.mostLeaves = mostLeaves
         self.isRegistered = isRegistered
+        self.hasTerminatingGateway = hasTerminatingGateway
         self.clock = clock
         self.surroundings = surroundings
         self.logger = logger
@@ -143,15 +156,16 @@ public actor MeshCertificateManager: MeshCredentials {
         of service: String, after index: UInt64, timeout: Nanoseconds
     ) async throws(ClusterError) -> MeshLeaf {
         let name = service.asciiLowercased
-        guard await self.isRegistered(name) else { throw Self.unknown(service) }
-        return try await self.leaf(name, token: nil, isRegistered: true, after: index, timeout: timeout)
+        let isOwn: Bool = await self.isRegistered(name)
+        if !isOwn, await !self.hasTerminatingGateway() { throw Self.unknown(service) }
+        return try await self.leaf(name, isOwn ? .proxy : .gateway, after: index, timeout: timeout)
     }
 
     public func leaf(
         of service: String, token: String, after index: UInt64, timeout: Nanoseconds
     ) async throws(ClusterError) -> MeshLeaf {
         let name = service.asciiLowercased
-        let isRegistered = await self.isRegistered(name)
+        let isRegistered: Bool = await self.isServed(name)
         if let entry = self.entries[name], entry.client?.token != token, case .refused? = entry.error {
             // The servers have not refused this token yet.
             self.entries[name]?.failures = 0
@@ -159,15 +173,26 @@ public actor MeshCertificateManager: MeshCredentials {
         }
         self.entries[name]?.client = (token, self.clock())
         self.note(name, isRegistered: isRegistered)
-        return try await self.leaf(name, token: token, isRegistered: isRegistered, after: index, timeout: timeout)
+        return try await self.leaf(
+            name, .client(token: token, isRegistered: isRegistered), after: index, timeout: timeout)
+    }
+
+    private enum Asker: Equatable {
+        case proxy
+        /// A terminating gateway asks for a service that is not registered here.
+        case gateway
+        case client(token: String, isRegistered: Bool)
     }
 
     private func leaf(
-        _ name: String, token: String?, isRegistered: Bool, after index: UInt64, timeout: Nanoseconds
+        _ name: String, _ asker: Asker, after index: UInt64, timeout: Nanoseconds
     ) async throws(ClusterError) -> MeshLeaf {
         self.beUsed()
-        self.waiting[name, default: 0] += 1
-        defer { self.waiting[name] = self.waiting[name].flatMap { $0 > 1 ? $0 - 1 : nil } }
+        let (token, isRegistered): (String?, Bool) =
+            if case .client(let token, let isRegistered) = asker { (token, isRegistered) } else { (nil, true) }
+        let waiters: Waiters = self.waiting[name]?.waiters ?? Waiters(atMost: Self.mostWaiters)
+        self.waiting[name, default: (0, waiters)].count += 1
+        defer { self.waiting[name] = self.waiting[name].flatMap { $0.count > 1 ? ($0.count - 1, waiters) : nil } }
         if token == nil { self.note(name, isRegistered: true) }
         let deadline = self.surroundings.now() + timeout
         if self.entries[name] == nil { await self.sweepIfDue() }
@@ -181,6 +206,8 @@ public actor MeshCertificateManager: MeshCredentials {
             if let token {
                 let client = (self.entries[name]?.client?.token ?? token, self.clock())
                 self.entries[name]?.client = client
+            } else {
+                self.entries[name]?.representedAt = asker == .gateway ? self.clock() : nil
             }
             let leaf = self.valid(name)
             if let leaf, index == 0 || leaf.index != index { return leaf }
@@ -192,9 +219,12 @@ public actor MeshCertificateManager: MeshCredentials {
                 throw error ?? (self.isStopped ? .shuttingDown : .noServers)
             }
             self.askForDue()
-            await self.waitForChange(left)
+            await self.waitForChange(left, among: waiters)
             // Without this, a call for a service that is gone would create its entry again and again.
-            if token == nil, self.entries[name] == nil, !(await self.isRegistered(name)) { throw Self.unknown(name) }
+            guard token == nil, self.entries[name] == nil else { continue }
+            if await !(asker == .gateway ? self.hasTerminatingGateway() : self.isRegistered(name)) {
+                throw Self.unknown(name)
+            }
         }
     }
 
@@ -212,7 +242,7 @@ public actor MeshCertificateManager: MeshCredentials {
                 if let cached { return cached }
                 throw self.isStopped ? .shuttingDown : self.rootsError ?? .noServers
             }
-            await self.waitForChange(left)
+            await self.waitForChange(left, among: self.waiters)
         }
     }
 
@@ -239,6 +269,17 @@ public actor MeshCertificateManager: MeshCredentials {
         return leaf
     }
 
+    /// Returns whether the service is registered here, or a terminating gateway has asked for its leaf.
+    /// - Parameter time: a gateway counts only if it still waits, or has asked since then.
+    func isServed(_ name: String, since time: UnixSeconds = UnixSeconds(.min)) async -> Bool {
+        if await self.isRegistered(name) {
+            self.entries[name]?.representedAt = nil
+            return true
+        }
+        guard await self.hasTerminatingGateway(), let asked = self.entries[name]?.representedAt else { return false }
+        return asked >= time || self.waiting[name] != nil
+    }
+
     /// The file has only the leaves of registered services, so it must follow a change.
     func note(_ name: String, isRegistered: Bool) {
         guard let entry = self.entries[name], entry.isUnregistered == isRegistered else { return }
@@ -246,14 +287,19 @@ public actor MeshCertificateManager: MeshCredentials {
         if entry.cached != nil { self.save() }
     }
 
-    /// Finds the services that have left. Their leaves give way first, and the newest stay for a service that comes back in
-    /// an outage. It looks again when the entries have doubled, so that the cost for each stays the same.
+    /// Sweeps when the entries have doubled, so that the cost for each stays the same.
     private func sweepIfDue() async {
+        let registered: Int = self.entries.values.count { !$0.isUnregistered }
+        if registered >= min(self.nextSweep, self.mostLeaves) { await self.sweep() }
+    }
+
+    /// Finds the services that have left. Their leaves give way first, and the newest stay for a service that comes back in
+    /// an outage.
+    func sweep() async {
         let names: [String] = self.entries.filter { !$0.value.isUnregistered }.keys.sorted()
-        guard names.count >= min(self.nextSweep, self.mostLeaves) else { return }
         self.nextSweep = 2 * names.count + 8
         for name in names {
-            if await !self.isRegistered(name), self.waiting[name] == nil { self.note(name, isRegistered: false) }
+            if await !self.isServed(name), self.waiting[name] == nil { self.note(name, isRegistered: false) }
         }
         let unregistered = self.entries.filter(\.value.isUnregistered)
         self.nextSweep = 2 * (self.entries.count - unregistered.count) + 8
@@ -303,12 +349,17 @@ public actor MeshCertificateManager: MeshCredentials {
 
     // MARK: - Waiting
 
-    /// Returns when a leaf or the roots have changed, a request has failed, or the time is over.
-    private func waitForChange(_ time: Nanoseconds) async {
+    /// Returns when the leaf or the roots have changed, a request has failed, or the time is over.
+    private func waitForChange(_ time: Nanoseconds, among waiters: Waiters) async {
         if Task.isCancelled || self.isStopped { return }
         let surroundings = self.surroundings
-        await self.waiters.wait(time) { try await surroundings.pause($0) }
+        await waiters.wait(time) { try await surroundings.pause($0) }
     }
 
-    func wakeAll() { self.waiters.wakeAll() }
+    func wake(_ name: String) { self.waiting[name]?.waiters.wakeAll() }
+
+    func wakeAll() {
+        self.waiters.wakeAll()
+        for name in self.waiting.keys { self.wake(name) }
+    }
 }

@@ -46,7 +46,7 @@ struct AgentMesh: NodePart {
         }
         let manager = MeshCertificateManager(
             store: MeshDisk(directory: configuration.dataDirectory), isRegistered: { await names.contains($0) },
-            logger: logger, servers: questions)
+            hasTerminatingGateway: { await names.hasTerminatingGateway() }, logger: logger, servers: questions)
         role.cluster.observeHistory { [weak manager] in Task { [weak manager] in await manager?.startAnew() } }
         self.manager = manager
         self.authority = authority

@@ -22,18 +22,23 @@ public final class MeshNames: Sendable {
 
     public init(_ agent: any LocalAgentAPI) { self.agent = agent }
 
-    /// Returns whether this agent may have a certificate with the service's name. Compares names without regard to ASCII case, as
-    /// the catalog does. A terminating gateway represents other services. Only the servers know which ones, so it may ask for any.
+    /// Returns whether the service or a proxy for it is registered here. Compares names without regard to ASCII case, as the
+    /// catalog does.
     public func contains(_ service: String) async -> Bool {
-        let state = await self.agent.state()
-        let name = service.asciiLowercased
+        await self.current().names.contains(service.asciiLowercased)
+    }
+
+    public func hasTerminatingGateway() async -> Bool { await self.current().hasTerminatingGateway }
+
+    private func current() async -> Known {
+        let state: LocalState = await self.agent.state()
         return self.known.withLock { known in
             if known.generation != state.generation {
                 known = Known(
                     generation: state.generation, names: Set(state.services.map { $0.meshName.asciiLowercased }),
                     hasTerminatingGateway: state.services.contains { $0.kind == "terminating-gateway" })
             }
-            return known.hasTerminatingGateway || known.names.contains(name)
+            return known
         }
     }
 }
