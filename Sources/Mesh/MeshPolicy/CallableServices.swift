@@ -6,11 +6,16 @@ public struct CallableServices: Sendable {
     /// By destination, then by source, in lower case. False if no request at all is allowed.
     private var rules: [String: [String: Bool]] = [:]
     private let fallback: Bool
+    /// The destinations that intentions name, in lower case, the last written first. They may lack instances.
+    fileprivate let named: [String]
 
     /// - Parameter registry: the cluster's registry, or the view of `ViewTopic.meshPolicy`.
     public init(_ registry: Registry, fallback: Intention.Action) {
         self.fallback = fallback == .allow
-        for document in registry.documents(ConfigEntry.Kind.serviceIntentions.rawValue).value {
+        let documents = registry.documents(ConfigEntry.Kind.serviceIntentions.rawValue).value
+        self.named = documents.sorted { $0.modifyIndex > $1.modifyIndex }.map(\.name.asciiLowercased)
+            .filter { $0 != Intention.anyone }
+        for document in documents {
             // It is unknown whom an unreadable entry would deny, so deny everyone.
             guard let entry = ConfigEntry(document) else {
                 self.rules[document.name.asciiLowercased] = [Intention.anyone: false]
@@ -37,24 +42,23 @@ public struct CallableServices: Sendable {
         }
         return self.fallback
     }
-
-    /// The destinations that intentions name, in lower case. They may lack instances.
-    public var named: some Sequence<String> { self.rules.keys.lazy.filter { $0 != Intention.anyone } }
 }
 
 extension Registry {
-    /// All names that a service may call: services, and names whose discovery chains lead to one. In lower case and in order.
+    /// The names that a service may call, in lower case.
     /// - Parameters:
     ///   - services: those of the mesh, in lower case.
     ///   - view: of the caller.
+    /// - Returns: `present` has the services in order, and then the names whose discovery chains lead to a callable one. `absent`
+    ///   has the names that only intentions know, the last written first.
     public func services(
         callableBy source: String, among services: [String], _ callable: CallableServices, _ view: ChainView
-    ) -> [String] {
+    ) -> (present: [String], absent: [String]) {
         let source = source.asciiLowercased
         let links = self.configEntries(.terminatingGateway).value.flatMap { TerminatingGateway($0).links }
         let outside = links.filter { !$0.isWildcard }.map(\.service.asciiLowercased)
-        let known = Set(services).union(outside).union(callable.named)
-        var found = known.filter { callable.admits(from: source, to: $0) }
+        let direct: Set<String> = Set(services).union(outside).filter { callable.admits(from: source, to: $0) }
+        var found: Set<String> = direct
         var chains = DiscoveryChains(self, view)
         for kind in [ConfigEntry.Kind.serviceResolver, .serviceRouter, .serviceSplitter] {
             for document in self.documents(kind.rawValue).value {
@@ -67,6 +71,7 @@ extension Registry {
                 }
             }
         }
-        return found.sorted()
+        let absent: [String] = callable.named.filter { !found.contains($0) && callable.admits(from: source, to: $0) }
+        return (direct.sorted() + found.subtracting(direct).sorted(), absent)
     }
 }

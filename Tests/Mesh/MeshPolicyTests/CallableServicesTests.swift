@@ -9,9 +9,10 @@ struct CallableServicesTests {
     private func callable(
         by source: String, among services: [String], _ shelf: Shelf, fallback: Intention.Action
     ) -> [String] {
-        shelf.registry.services(
+        let found = shelf.registry.services(
             callableBy: source, among: services, CallableServices(shelf.registry, fallback: fallback),
             ChainView(datacenter: "dc1", trustDomain: "t"))
+        return (found.present + found.absent).sorted()
     }
 
     @Test func theMostSpecificIntentionDecides() throws {

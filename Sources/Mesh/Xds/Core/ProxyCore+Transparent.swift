@@ -9,6 +9,8 @@ import Units
 extension ProxyCore {
     /// Each service is a part of the proxy's listener. Envoy gets all of it after a change.
     private static let mostCallable = 2_000
+    /// Intentions often outlive their service, and each name costs a cluster and two views.
+    private static let mostAbsent: Int = 200
 
     /// Returns false as long as the services are unknown. So a proxy never gets only some of them.
     mutating func addCallable(
@@ -20,10 +22,11 @@ extension ProxyCore {
         let callable = self.policy.callable ?? CallableServices(registry, fallback: self.fallback)
         self.policy.callable = callable
         let outside = self.policy.gateways.contains(where: \.hasWildcard) ? self.servicesOutsideOfMesh : []
-        let services = registry.services(
+        let (present, absent): ([String], [String]) = registry.services(
             callableBy: proxy.service, among: directory.services + outside, callable,
             ChainView(datacenter: facts.datacenter, trustDomain: facts.trustDomain)
-        ).filter { visibility.shows(service: $0) }
+        )
+        let services: [String] = present.filter { visibility.shows(service: $0) }
         if services.count > Self.mostCallable {
             self.raise(
                 .callable(proxy.service),
@@ -34,7 +37,8 @@ extension ProxyCore {
         } else {
             self.clear(.callable(proxy.service))
         }
-        facts.callable = Array(services.prefix(Self.mostCallable))
+        let awaited: [String] = Array(absent.lazy.filter { visibility.shows(service: $0) }.prefix(Self.mostAbsent))
+        facts.callable = Set((services + awaited).prefix(Self.mostCallable)).sorted()
         facts.sharedPlaces = overview.shared
         for service in facts.callable { facts.places[service] = self.places(of: service, visibility) }
         return true
