@@ -17,10 +17,14 @@ extension ProxyCore {
     /// Call this before any event.
     public mutating func restore(_ views: CachedViews) {
         (self.saved, self.gates.all, self.secrets.tokenKeys) = (views, views.gates ?? [:], views.tokenKeys)
+        self.secrets.unclaimedKeys = Set(self.secrets.tokenKeys.keys)
     }
 
     /// The catalog alone counts from the next state of each topic on.
-    public mutating func endSettling() { self.isSettling = false }
+    public mutating func endSettling() {
+        self.isSettling = false
+        for id in self.gates.all.keys where !self.isRegistered(id) { self.gates.forget(id) }
+    }
 
     /// The ids of the services with a critical check. The catalog need not show them as healthy. Nil stands for all.
     static func failingServices(_ local: LocalState) -> Set<String>? {
@@ -55,7 +59,9 @@ extension ProxyCore {
 
     /// Adds everything but the topics. Call `stored` when the result is on disk.
     public func complete(_ views: inout CachedViews) -> [ProxyDirective] {
-        views.tokenKeys = self.secrets.tokenKeys
+        views.tokenKeys = self.secrets.tokenKeys.filter {
+            self.isSettling || !self.secrets.unclaimedKeys.contains($0.key)
+        }
         views.gates = self.gates.all.filter { self.isSettling || self.isRegistered($0.key) }
         views.overview = self.catalog.overview ?? (self.isSettling ? self.saved.overview : nil)
         // Some proxies may not have connected again since the start.

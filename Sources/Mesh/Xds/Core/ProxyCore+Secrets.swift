@@ -16,6 +16,8 @@ extension ProxyCore {
         var fetches: [CertificateReference: Duration] = [:]
         /// The key sets. "" if one could not be loaded. Those from before the start stay until others have come.
         var tokenKeys: [TokenProvider.Keys: String] = [:]
+        /// The key sets from before the start that no proxy has needed since. They are saved again only while settling.
+        var unclaimedKeys: Set<TokenProvider.Keys> = []
         /// The last pause of each key set that fails to load.
         var keyPauses: [TokenProvider.Keys: Duration] = [:]
     }

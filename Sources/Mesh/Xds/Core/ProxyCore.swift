@@ -139,6 +139,7 @@ public struct ProxyCore: Sendable {
     mutating func follow(_ source: ProxySource) {
         if self.isStopping { return }
         if case .catalog(let name) = source { self.catalog.services[name] = CatalogService() }
+        if case .tokenKeys(let keys) = source { self.secrets.unclaimedKeys.remove(keys) }
         self.direct(.follow(source))
     }
 
@@ -148,7 +149,7 @@ public struct ProxyCore: Sendable {
         switch source {
         case .leaf(let service):
             // This machine has no more proxies of the service.
-            (self.secrets.leaves[service], self.encoded[service]) = (nil, nil)
+            (self.secrets.leaves[service], self.encoded[service], self.policy.reader) = (nil, nil, nil)
             self.clear(.leaf(service))
             self.clear(.callable(service))
         case .catalog(let name):
