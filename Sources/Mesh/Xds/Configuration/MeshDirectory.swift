@@ -18,6 +18,14 @@ struct MeshDirectory: Sendable, Equatable {
     /// The services, in order.
     var services: [String] { self.names.keys.sorted() }
 
+    func hasServices(of other: MeshDirectory) -> Bool { self.names.keys == other.names.keys }
+
+    /// The services that have come or gone, or whose sidecars have other names.
+    func services(changedSince other: MeshDirectory) -> Set<String> {
+        Set(self.names.filter { other.names[$0.key] != $0.value }.keys).union(
+            other.names.keys.filter { !self.contains($0) })
+    }
+
     /// - Parameter service: in lower case.
     func contains(_ service: String) -> Bool { self.names[service] != nil }
 

@@ -6,8 +6,10 @@ import Units
 // From the known state to the resources of each proxy.
 
 extension ProxyCore {
-    mutating func buildAll() {
-        self.work.outdated.formUnion(self.proxies.keys)
+    mutating func buildAll() { self.build(self.proxies.keys) }
+
+    mutating func build(_ ids: some Sequence<String>) {
+        self.work.outdated.formUnion(ids)
         self.buildOutdated()
         // If a problem returns, the log says so again.
         if !self.problems.reported.isEmpty {

@@ -69,7 +69,7 @@ extension ProxyCore {
 
     /// Proxies may still have routes to this cluster. So its endpoints stay as they are until the new routes arrive.
     mutating func removeDestination(_ cluster: String) {
-        self.catalog.destinations[cluster] = nil
+        (self.catalog.destinations[cluster], self.policy.reader) = (nil, nil)
         self.clear(.filter(cluster))
         self.clear(.endpoints(cluster))
         self.setNames([], of: cluster)
@@ -91,6 +91,13 @@ extension ProxyCore {
 
     mutating func lookForAll() {
         for cluster in self.catalog.destinations.keys.sorted() { self.look(for: cluster) }
+    }
+
+    /// - Parameter services: in lower case.
+    mutating func look(forClustersOf services: Set<String>) {
+        // A cluster follows the own name of each of its targets.
+        let clusters: Set<String> = Set(services.flatMap { self.catalog.names.users(of: $0) })
+        for cluster in clusters.sorted() { self.look(for: cluster) }
     }
 
     /// Follows the instances of all targets of the cluster.

@@ -64,9 +64,16 @@ extension ProxyCore {
         let before: MeshDirectory? = self.catalog.directory
         if directory == before { return [] }
         self.catalog.directory = directory
-        self.lookForAll()
-        // `*` in a gateway's config entry means all of these services.
-        if directory.services != before?.services { self.buildAll() }
+        guard let before else {
+            self.lookForAll()
+            self.buildAll()
+            return self.finish()
+        }
+        self.look(forClustersOf: directory.services(changedSince: before))
+        // Transparent proxies may call all of these services, and `*` in a gateway's config entry means all of them.
+        if !directory.hasServices(of: before) {
+            self.build(self.proxies.filter { $0.value.needsOverview || $0.value.registration.kind != .sidecar }.keys)
+        }
         return self.finish()
     }
 
