@@ -17,6 +17,7 @@ public final class CheckRunner: Sendable {
     private let logger: Logger
     private let sink: @Sendable (CheckReport) async -> Void
     private let state = Mutex(State.new)
+    private let pauses: ProbePauses = ProbePauses()
 
     private enum State {
         case new
@@ -55,6 +56,7 @@ public final class CheckRunner: Sendable {
             let group = self.group
             let logger = self.logger
             let sink = self.sink
+            let pauses: ProbePauses = self.pauses
             state = .running(
                 Task {
                     switch plan.kind {
@@ -64,12 +66,15 @@ public final class CheckRunner: Sendable {
                     case .probe(let probe):
                         let prober = probe.prober(plan: plan, group: group)
                         await CheckRunner.poll(
-                            plan: plan, run: run, delay: delay, logger: logger, sink: sink, prober)
+                            plan: plan, run: run, delay: delay, pauses: pauses, logger: logger, sink: sink, prober)
                         await prober.close()
                     }
                 })
         }
     }
+
+    /// Probes now, and for some seconds more often than the interval says, until a probe succeeds. The thresholds still apply.
+    public func hurry() { self.pauses.hurry() }
 
     /// Ends the task soon. A report that is under way may still reach the sink; its `run` identifies it.
     public func stop() {
@@ -93,16 +98,17 @@ public final class CheckRunner: Sendable {
     }
 
     private static func poll(
-        plan: CheckPlan, run: UInt64, delay: Nanoseconds, logger: Logger, sink: @Sendable (CheckReport) async -> Void,
-        _ prober: any Prober
+        plan: CheckPlan, run: UInt64, delay: Nanoseconds, pauses: ProbePauses, logger: Logger,
+        sink: @Sendable (CheckReport) async -> Void, _ prober: any Prober
     ) async {
         var machine = CheckStatusMachine(
             successBeforePassing: plan.successBeforePassing, failuresBeforeWarning: plan.failuresBeforeWarning,
             failuresBeforeCritical: plan.failuresBeforeCritical)
-        guard await CheckRunner.sleep(delay) else { return }
+        guard await pauses.wait(delay) else { return }
         while !Task.isCancelled {
             let result = await prober.probe()
             if Task.isCancelled { return }
+            if result.status != .critical { pauses.calmDown() }
             if let status = machine.record(result.status) {
                 await sink(CheckReport(id: plan.id, run: run, status: status, output: result.output))
             } else {
@@ -110,12 +116,12 @@ public final class CheckRunner: Sendable {
                     "the check's status does not change yet, because too few results in a row are equal",
                     metadata: ["check": "\(plan.id)", "result": "\(result.status.rawValue)"])
             }
-            guard await CheckRunner.sleep(plan.interval) else { return }
+            guard await pauses.wait(plan.interval) else { return }
         }
     }
 
     /// Returns false when the task was cancelled meanwhile.
-    private static func sleep(_ duration: Nanoseconds) async -> Bool {
+    static func sleep(_ duration: Nanoseconds) async -> Bool {
         do {
             try await Task.sleep(nanoseconds: min(duration.rawValue, UInt64(Int64.max)))
             return true

@@ -182,6 +182,15 @@ public actor LocalAgent: LocalAgentAPI {
         runner.start()
     }
 
+    /// Runs the failing TCP checks of a service early, because it is about to accept connections.
+    public func hurryChecks(of id: String) {
+        let state: LocalState = self.core.state
+        for check in state.service(id).map(state.checks(of:)) ?? []
+        where check.serviceID == id && check.type == "tcp" && check.status == HealthStatus.critical.rawValue {
+            (self.runners[ByteKey(check.id)] as? CheckRunner)?.hurry()
+        }
+    }
+
     private func receive(_ report: CheckReport) { self.tell { $0.checked(report, at: $1) } }
 
     /// Makes sure that `tick` is called at the core's next deadline. An earlier call is harmless.

@@ -99,3 +99,11 @@ def test_events_outlast_the_usual_time_limit_with_the_setting_of_the_guide(mesh)
         news.proxy.process.kill()
         mesh.sidecar(news)
         assert "data: 16" in eventually(lambda: web.call("news", timeout=30), lambda answer: answer.ok).text
+
+
+def test_a_new_sidecar_gets_calls_without_waiting_for_the_interval_of_its_check(mesh):
+    home, port = mesh.cluster.agent(2), free_port()
+    checks = [{"Name": "Listening", "TCP": f"{home.host}:{port}", "Interval": "1000h"}]
+    mesh.allow("web", "api")
+    mesh.service("api", home, Connect={"SidecarService": {"Port": port, "Checks": checks}})
+    assert mesh.service("web", upstreams=["api"]).reaches("api").text == "api"

@@ -20,6 +20,23 @@ import Units
         try await server.close()
     }
 
+    @Test(arguments: [("/broken", 3), ("/ok", 1)])
+    func aHurriedCheckRunsBeforeItsIntervalUntilItSucceeds(path: String, count: Int) async throws {
+        let server = try await TestWebServer()
+        let plan = CheckPlan(id: "web", kind: .probe(HTTPProbe(url: server.url(path))), interval: .seconds(3600))
+        let reports = Reports()
+        let runner = CheckRunner(plan: plan, run: 7, firstDelay: .seconds(3600), logger: quietLogger()) {
+            reports.receive($0)
+        }
+        runner.start()
+        runner.hurry()
+        #expect(await reports.next(count).count == count)
+        try await Task.sleep(for: .milliseconds(100))
+        if path == "/ok" { #expect(server.requests.count == 1) }
+        runner.stop()
+        try await server.close()
+    }
+
     @Test func anAnswerOf429IsAWarningAndOf500Critical() async throws {
         let server = try await TestWebServer()
         let busy = await reports(self.http(HTTPProbe(url: server.url("/busy"))))

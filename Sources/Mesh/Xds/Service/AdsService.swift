@@ -12,6 +12,7 @@ final class AdsService: Sendable {
     private let configurations: ProxyConfigurations
     private let logger: Logger
     private let streamsMax: Int
+    private let aboutToListen: @Sendable (String) async -> Void
     private let state = Mutex(State())
 
     private struct State {
@@ -26,7 +27,11 @@ final class AdsService: Sendable {
     /// The pause before refused clusters and secrets are sent again.
     private static let retryTime = TimeAmount.seconds(10)
 
-    init(_ configurations: ProxyConfigurations, streamsMax: Int, logger: Logger) {
+    init(
+        _ configurations: ProxyConfigurations, streamsMax: Int,
+        aboutToListen: @escaping @Sendable (String) async -> Void, logger: Logger
+    ) {
+        self.aboutToListen = aboutToListen
         self.configurations = configurations
         self.streamsMax = streamsMax
         self.logger = logger
@@ -158,6 +163,7 @@ final class AdsService: Sendable {
                     ])
             }
         }
+        if stream.claimProgress(), let id = stream.proxy?.id { await self.aboutToListen(id) }
         if stream.claimRetry() {
             _ = stream.call.eventLoop.scheduleTask(in: Self.retryTime) { stream.mailbox.retry() }
         }

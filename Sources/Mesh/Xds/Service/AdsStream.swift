@@ -17,6 +17,7 @@ final class AdsStream: Sendable {
         var proxy: ProxyNode?
         var lastAnswer: UInt64?
         var isRetryPlanned = false
+        var claimedProgress: Int = 0
     }
 
     private let since = SystemClock.wallTime()
@@ -52,6 +53,17 @@ final class AdsStream: Sendable {
         self.state.withLock { state in
             guard !state.isRetryPlanned, state.session.needsRetry else { return false }
             state.isRetryPlanned = true
+            return true
+        }
+    }
+
+    /// True if the client has accepted listeners or secrets since the last call, and has listeners. Envoy opens a port only when
+    /// the listener's secrets are there, and tells nobody when it does.
+    func claimProgress() -> Bool {
+        self.state.withLock { state in
+            let progress: Int = state.session[.listener].acceptedCount + state.session[.secret].acceptedCount
+            guard progress > state.claimedProgress, !state.session[.listener].held.isEmpty else { return false }
+            state.claimedProgress = progress
             return true
         }
     }

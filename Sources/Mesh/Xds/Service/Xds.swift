@@ -55,6 +55,7 @@ public final class Xds: Sendable {
     ///   - tally: counts the calls that the proxies report.
     ///   - loadKeys: for the issuers of tokens.
     ///   - isSettled: returns after a start whether the catalog has everything that is registered here.
+    ///   - aboutToListen: gets the id of a proxy that has accepted a part of its configuration, and may now open its ports.
     public init(
         cluster: any NodeAPI, agent: any LocalAgentAPI, credentials: any MeshCredentials,
         store: any ProxyStore, domain: String = "consul", fallback: Intention.Action = .deny, streamsMax: Int = 16_384,
@@ -62,7 +63,8 @@ public final class Xds: Sendable {
         authorizer: @escaping ProxyAuthorizer = { _, _, _ throws(XdsError) in .everybody },
         writable: @escaping WritableServices = { _, _ throws(XdsError) in [] },
         loadKeys: @escaping TokenKeyLoader = { _ in throw XdsError.badRequest("there is no way to load keys") },
-        tally: TrafficTally = TrafficTally(), isSettled: @escaping @Sendable () async -> Bool = { true }, logger: Logger
+        tally: TrafficTally = TrafficTally(), isSettled: @escaping @Sendable () async -> Bool = { true },
+        aboutToListen: @escaping @Sendable (String) async -> Void = { _ in }, logger: Logger
     ) {
         self.configurations = ProxyConfigurations(
             ProxyCore(
@@ -71,7 +73,8 @@ public final class Xds: Sendable {
             .init(
                 cluster: cluster, agent: agent, credentials: credentials, store: store, authorizer: authorizer,
                 writable: writable, loadKeys: loadKeys, tally: tally, isSettled: isSettled, logger: logger))
-        self.service = AdsService(self.configurations, streamsMax: streamsMax, logger: logger)
+        self.service = AdsService(
+            self.configurations, streamsMax: streamsMax, aboutToListen: aboutToListen, logger: logger)
         var settings = GRPCServer.Settings()
         // A proxy that reconnects may arrive before its old connection is known to be dead.
         settings.connectionsMax = 2 * streamsMax

@@ -64,7 +64,8 @@ final class AgentProxies: NodePart {
                     throw XdsError(error)
                 }
             }, loadKeys: { [keys = TokenKeys()] in try await keys.load($0) }, tally: tally,
-            isSettled: { await agent.isSettled() }, logger: node.logger)
+            isSettled: { await agent.isSettled() }, aboutToListen: { await agent.hurryChecks(of: $0) },
+            logger: node.logger)
         self.xds = xds
         self.node = node
         self.agent = agent
