@@ -4,7 +4,7 @@ import MeshCA
 import MeshPolicy
 import VaultCA
 
-/// What the mesh's routes need of the rest of the node.
+/// The mesh's routes reach the rest of the node through this.
 public protocol MeshAPI: Sendable {
     /// Only servers have the CA, its Vault, and the counted calls.
     var authority: MeshAuthorityService? { get }

@@ -6,7 +6,7 @@ import Logging
 import NIOCore
 import Server
 
-/// What connects a node with its cluster. All parts of the node stand on it.
+/// A node's connection with its cluster. All parts of the node stand on it.
 enum NodeRole: Sendable {
     case server(Server)
     case agent(AgentLink)
@@ -36,7 +36,7 @@ enum NodeRole: Sendable {
     }
 }
 
-/// What nearly every part of a node needs.
+/// The values that nearly every part of a node needs.
 struct NodeContext: Sendable {
     let role: NodeRole
     /// The configuration at the start. Reloads don't change it.

@@ -5,7 +5,7 @@ import IdentityProviders
 import OperatorRoutes
 import Server
 
-/// What only a server has. A client agent forwards the requests for these.
+/// The features that only a server has. A client agent forwards the requests for these.
 struct ServerFeatures: Sendable {
     let server: Server
     let backups: BackupScheduler

@@ -9,7 +9,7 @@ import Units
 /// The leader stores the settings of autopilot, and removes dead servers after others have replaced them. See Consul's API
 /// documentation, "Operator" and "Autopilot".
 struct Autopilot: RepeatedJob {
-    /// What the leader has seen of the other servers, for the status and the metrics.
+    /// The leader's observations of the other servers, for the status and the metrics.
     final class Observations: Sendable {
         let stability: Mutex<ServerStability> = Mutex(ServerStability())
         let contactTimes: TimeSamples = TimeSamples()

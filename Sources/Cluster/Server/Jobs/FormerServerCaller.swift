@@ -5,7 +5,7 @@ import Synchronization
 import Transport
 import Units
 
-/// A lost server usually calls the survivor, and learns of the recovery so. One that was recovered itself calls nobody, so the
+/// A lost server usually calls the survivor, and learns of the recovery so. A server that was recovered itself calls nobody, so the
 /// leader calls them all.
 struct FormerServerCaller: RepeatedJob {
     private let server: Server

@@ -12,7 +12,7 @@ import Units
 /// that the cluster's key is on the disk.
 struct RecoveryResponder: RepeatedJob {
     let server: Server
-    /// What the operator was last shown. A request must name its number.
+    /// The last situation that the operator was shown. A request must name its number.
     var ticket: (number: UInt64, until: Instant, shown: Situation) = (0, .start, Situation(own: nil))
     var seconds: Int = 0
 

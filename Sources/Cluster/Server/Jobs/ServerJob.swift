@@ -38,7 +38,7 @@ extension KeyRotation: ServerJob {}
 extension PeerSearch: ServerJob {}
 
 extension Server {
-    /// The jobs of every server. One that is for the leader asks `isLeader` in each round.
+    /// The jobs of every server. A job of the leader asks `isLeader` in each round.
     var jobs: [any ServerJob] {
         [
             LeaseReporter(server: self),

@@ -19,7 +19,7 @@ public struct Definition: Sendable, Equatable {
     /// The requests that a route is for.
     public var match: RouteMatch { RouteMatch(EntryFields(self.value).object("Match").object("HTTP")) }
 
-    /// What a route or a split does to a request.
+    /// The effect of a route or a split on a request.
     public var action: RouteAction { RouteAction(self.destination) }
 
     private var destination: EntryFields {

@@ -32,7 +32,7 @@ struct Reach: Sendable {
     var serverName: String?
     /// The first target with an instance.
     var active: Int?
-    /// What the proxy's token keeps from it.
+    /// The problems that come from the proxy's token.
     var problems: Set<ProxySnapshot.Problem>
 
     /// True if the cluster itself changes.

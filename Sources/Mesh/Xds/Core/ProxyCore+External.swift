@@ -11,7 +11,7 @@ extension ProxyCore {
         return Set(leading.map(\.name.asciiLowercased))
     }
 
-    /// What `*` means in the entry of a terminating gateway, in lower case and in order.
+    /// The services that `*` stands for in the entry of a terminating gateway, in lower case and in order.
     var servicesOutsideOfMesh: [String] {
         let written = self.policy.withDestination.filter { self.catalog.directory?.contains($0) != true }
         return written.union(self.catalog.overview?.outside ?? []).sorted()

@@ -37,7 +37,7 @@ public struct ProxyCore: Sendable {
     var encoded: [String: EncodedParts] = [:]
     var work = Work()
 
-    /// What is left to do for the current event. A proxy passes the three sets in their order.
+    /// The remaining work of the current event. A proxy passes the three sets in their order.
     struct Work {
         /// The proxies whose snapshots must be made again.
         var outdated: Set<String> = []
@@ -71,11 +71,11 @@ public struct ProxyCore: Sendable {
         var visibility = CatalogVisibility()
         /// The replacements of the shared reaches, by cluster, if `visibility` is limited.
         var reaches: [String: Reach] = [:]
-        /// What each stream of a terminating gateway may represent.
+        /// The services that each stream of a terminating gateway may represent.
         var grants: [UInt64: Grant] = [:]
         /// The number of the latest check of the grants. An older check must not overwrite its result.
         var grantRound: Int = 0
-        /// What the proxy was waiting for at the last look. True if the log contains it.
+        /// The reasons for which the proxy waited at the last look. True if the log has one.
         var waits: [Problem: Bool] = [:]
         var lookups = HostLookups()
 
