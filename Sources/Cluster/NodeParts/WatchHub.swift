@@ -96,13 +96,17 @@ public final class WatchHub: Sendable {
         _ wake: @escaping @Sendable () -> Void
     ) {
         let deadline: NIODeadline = self.eventLoop.now + .nanoseconds(Int64(clamping: timeout.rawValue))
+        // An agent may name thousands of tokens. Comparing each with each recent change would hold up the log.
+        let many: Set<WatchKey>? = watches.count > 16 ? Set(watches) : nil
+        let compared: [WatchKey] = many == nil ? watches : watches.filter(\.isPrefix)
         let registered = self.state.withLock { state -> Bool in
             if state.cancelled.remove(id) != nil { return false }
             if index < state.recentSince { return false }
             // The newest changes are at the end, so search backwards and stop at the query's own index.
             for (touchedAt, touch) in state.recent.reversed() {
                 if touchedAt <= index { break }
-                if watches.contains(where: { $0.isTouched(by: touch) }) { return false }
+                if many?.contains(WatchKey(table: touch.table, key: touch.key)) == true { return false }
+                if (touch.isPrefix ? watches : compared).contains(where: { $0.isTouched(by: touch) }) { return false }
             }
             let watcher: Watcher = Watcher(watches: watches, wake: wake, deadline: deadline)
             state.watchers[id] = watcher

@@ -39,6 +39,18 @@ private final class Written: Sendable {
         return isGone
     }
 
+    @Test func aLateWatchOfManyKeysMissesNoChange() {
+        let watches = (0..<100).map { self.key("a/\($0)") } + [self.prefix("b/")]
+        let touches = [self.touch("a/7"), self.touch("b/7"), self.touch("a/", isPrefix: true), self.touch("a/100")]
+        let waits = touches.enumerated().map { number, touch in
+            self.hub.publish([touch], at: LogIndex(UInt64(number + 1)), everything: false)
+            let end = self.hub.watch(watches, after: LogIndex(UInt64(number)), timeout: .seconds(60)) {}
+            defer { end?() }
+            return self.hub.count
+        }
+        #expect(waits == [0, 0, 0, 1])
+    }
+
     @Test(.timeLimit(.minutes(1))) func waitsThatShareATimerEndNoEarlierThanTheirOwnTime() async {
         let (hub, watch) = (self.hub, self.key("a"))
         await withDiscardingTaskGroup { group in
