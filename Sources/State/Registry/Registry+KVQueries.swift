@@ -61,12 +61,15 @@ extension Registry {
         self.tombstones.forEach(prefix: prefix) { _, tombstone in
             (index, count) = (max(index, tombstone.index), count + 1)
             guard count == 256, let newest = self.tombstoneQueue.last?.key.index else { return true }
-            let start: UInt64 = max(index, newest - min(newest, 256))
+            let start: UInt64 = max(index, newest - min(newest, 64))
+            // The newest may be many, and of other prefixes. Then the walk of the prefix goes on.
+            var left: Int = 1024
             self.tombstoneQueue.forEach(from: TombstonePosition(index: start, key: ByteKey([]))) { position, _ in
                 if position.key.hasPrefix(prefix) { index = position.index }
-                return true
+                left -= 1
+                return left > 0
             }
-            return index < start
+            return left == 0 || index < start
         }
         return index
     }
