@@ -147,7 +147,8 @@ public final class AgentCallers: CallerDirectory {
         if case .using = event { self.servers.noteNewServer() }
         self.change { state, moment in
             state.handle(event)
-            if case .renewed = event { state.tidy(at: moment) }
+            // The check renews the precedence of the agent's own tokens.
+            if case .renewed = event, state.tidy(at: moment) { self.checkNotice.yield() }
         }
         if event == .away { for task in self.asking.withLock({ Array($0.values) }) { task.cancel() } }
     }

@@ -112,8 +112,10 @@ public struct KnownCallers: Sendable {
 
     /// Forgets the rights that can't count any more, twice a minute at most. Call this only while a server answers: nothing
     /// grows in an outage, and rights that a wrong clock has removed then would not come back.
-    public mutating func tidy(at moment: Moment) {
-        guard moment.now >= self.nextTidying else { return }
+    /// - Returns: false if it was too early.
+    @discardableResult
+    public mutating func tidy(at moment: Moment) -> Bool {
+        guard moment.now >= self.nextTidying else { return false }
         self.nextTidying = moment.now + .seconds(30)
         let life: Nanoseconds = max(
             self.settings.tokenTTL, self.settings.downPolicy.extends ? self.settings.longestExtension : .zero)
@@ -122,6 +124,7 @@ public struct KnownCallers: Sendable {
             return entry.caller.isExpired(at: moment.wallTime) || moment.now >= max(end, entry.good.until)
         }
         self.stored?.tidy(at: moment)
+        return true
     }
 
     // MARK: - Requests

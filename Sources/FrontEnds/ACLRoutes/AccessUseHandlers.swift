@@ -31,14 +31,15 @@ enum AccessUseHandlers {
     /// The record of this server and its agents.
     static func own(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         try self.requireReading(request)
-        let report = try self.store(api).report(since: try self.since(request))
+        var report = try self.store(api).report(since: try self.since(request))
+        if request.query.has("no-tokens") { report.tokens = nil }
         return APIResponse(content: .json, body: ByteBuffer(bytes: report.bytes))
     }
 
     /// What would be refused if `default_policy` were `deny`, by the records of all servers.
     static func dryRun(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         try self.requireReading(request)
-        let (all, missing) = try await self.everywhere(api, request)
+        let (all, missing) = try await self.everywhere(api, request, withTokens: false)
         let registry = try await api.view(.default).registry
         var trial = AccessTrial(registry, datacenter: api.cluster.identity.datacenter)
         let refusals = trial.refusals(all.uses)
@@ -61,7 +62,7 @@ enum AccessUseHandlers {
         guard let days = UInt64(text), days > 0, days <= 36_500 else {
             throw APIError(400, "Invalid days \"\(text)\": it must be a number from 1 to 36500")
         }
-        let (all, missing) = try await self.everywhere(api, request)
+        let (all, missing) = try await self.everywhere(api, request, withTokens: true)
         let registry = try await api.view(.default).registry
         let tokens = all.tokens ?? TokenUses(since: self.now)
         let first = self.now - min(self.now, days * self.day)
@@ -111,12 +112,14 @@ enum AccessUseHandlers {
     }
 
     /// The records of all servers, and the names of those that did not answer.
+    /// - Parameter withTokens: false to spare the others the last uses of all tokens, which may not fit into a message.
     private static func everywhere(
-        _ api: HTTPAPI, _ request: APIRequest
+        _ api: HTTPAPI, _ request: APIRequest, withTokens: Bool
     ) async throws(APIError) -> (all: AccessUseReport, missing: [String]) {
         var all = try self.store(api).report(since: try self.since(request))
         let question = api.question(
-            "\(NodePath.accessUses)?since=\(request.query.first("since") ?? "24h")", for: request)
+            "\(NodePath.accessUses)?since=\(request.query.first("since") ?? "24h")\(withTokens ? "" : "&no-tokens")",
+            for: request)
         var missing: [String] = []
         for other in try await api.server.askOthers(question, timeout: self.timeLimit) {
             guard let body = other.answer?.body, let report = AccessUseReport(bytes: [UInt8](body)) else {
