@@ -73,7 +73,8 @@ public final class ServersAccessMode: Sendable {
             throw error
         }
         self.state.withLock { $0 = State(mode: mode, isCurrent: true) }
-        if mode != before.mode { await self.changed(mode) }
+        // Each new token cancels this request, and the change is reported only once.
+        if mode != before.mode { await Task { await self.changed(mode) }.value }
         return (answer, mode != before.mode)
     }
 

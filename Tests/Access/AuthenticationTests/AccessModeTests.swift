@@ -81,6 +81,25 @@ struct AccessModeTests {
         }
     }
 
+    @Test("A new mode is stored even if the wait for it is cancelled meanwhile")
+    func storesDespiteCancellation() async {
+        let (began, ended) = (AsyncStream.makeStream(of: Void.self), AsyncStream.makeStream(of: Bool.self))
+        let isCancelled = Atomic(false)
+        let servers = ServersAccessMode(own: .off, stored: .off, hasServer: { true }) { _ in
+            began.continuation.yield()
+            while !isCancelled.load(ordering: .acquiring) { await Task.yield() }
+            ended.continuation.yield(Task.isCancelled)
+        }
+        let callers = AgentCallers(
+            forwarder: Link(.deny), node: "n", settings: AccessSettings(), slots: AccessTokenSlots(), servers: servers,
+            clock: { 0 })
+        let task = Task { await callers.follow() }
+        for await _ in began.stream { break }
+        task.cancel()
+        isCancelled.store(true, ordering: .releasing)
+        #expect(await ended.stream.first { _ in true } == false)
+    }
+
     @Test("A wait at an open agent goes on without servers, and ends when they have access control")
     func waits() async {
         let link = Link(nil)
