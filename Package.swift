@@ -595,17 +595,14 @@ if Context.environment["SERAI_FUZZ"] != nil {
             },
             ["Units", "JSON", "APIModel", "Protocol"]
         ),
-        ("HTTPAPI", ["JSON", "Routes/RequestTarget.swift"], ["Units", "JSON", nioCore]),
+        ("HTTPAPI", ["JSON/JSON+ByteBuffer.swift", "Routes/RequestTarget.swift"], ["Units", "JSON", nioCore]),
     ]
     // Built for debugging, so that packages come fast; ours are optimized all the same.
     let instrumented = settings + [.unsafeFlags(["-O", "-sanitize=fuzzer,address"])]
     targets = parts.map { part in
         .target(
             name: part.module, dependencies: part.needs, path: modules.first { $0.name == part.module }?.folder,
-            exclude: part.module == "Protocol"
-                ? ["Schemas", "generate"]
-                : part.module == "HTTPAPI"
-                    ? ["JSON/ModelJSON.swift"] : [],
+            exclude: part.module == "Protocol" ? ["Schemas", "generate"] : [],
             sources: part.files, swiftSettings: instrumented)
     }
     targets.append(.systemLibrary(name: "COpenSSL", path: "Sources/System/COpenSSL"))

@@ -11,6 +11,8 @@ private struct Port {
     private let now = UnixSeconds(2_000_000_000)
     private let authority: CertificateAuthority
     private let identity: NodeIdentity
+    /// A verifier keeps the token's hash in an enum, where LeakSanitizer does not see the pointer.
+    private let token: JoinToken
     private let verifiers: [CertificateVerifier]
     private let key = PrivateKey.generate()
     private let name = DistinguishedName([.commonName("own")])
@@ -22,8 +24,8 @@ private struct Port {
         let secret = ClusterSecret.generate(now: self.now)
         self.authority = try CertificateAuthority(secret)
         self.identity = try NodeIdentity(clusterID: secret.clusterID, role: .agent, name: "n1", nodeID: NodeID(1))
-        let token = try JoinToken(role: .agent, secret: secret, now: self.now)
-        self.verifiers = [try self.authority.verifier, CertificateVerifier(token: token)]
+        self.token = try JoinToken(role: .agent, secret: secret, now: self.now)
+        self.verifiers = [try self.authority.verifier, CertificateVerifier(token: self.token)]
         self.nodeName = try CertificateRequest(der: NodeKey.generate().certificateRequest(name: "n1")).subject
         let own = try Certificate(
             subject: self.name, publicKey: self.key.publicKey, notBefore: 0, notAfter: 2 * self.now.rawValue,
