@@ -18,7 +18,7 @@ ACL ?=
 PROXY ?= envoy
 
 .PHONY: debug up down mesh-demo platform platform-down \
-    test test-due test-all test-nomad test-providers test-platform test-migration verify chaos bench bench-agents simulate acceptance lint format pictures package dist \
+    test test-due test-all test-nomad test-providers test-platform test-migration verify chaos bench bench-agents soak simulate acceptance lint format pictures package dist \
     build build-all needs-build needs-test needs-core needs-due needs-all needs-bench needs-chaos clean
 
 debug: needs-build
@@ -127,6 +127,9 @@ bench-agents: needs-test build
 	$(SWIFT) build -c release --product fleet
 	packaging/build binary
 	SERAI=$(CURDIR)/.build/dist/serai Benchmarks/agents --agents $(AGENTS)
+
+soak: needs-test build
+	Benchmarks/soak
 
 # Measures the program of the packages. It is linked statically, which makes it faster and smaller than the one for tests.
 bench: needs-bench build

@@ -3,7 +3,8 @@
 //     CLOCK_CONTROL=/path LD_PRELOAD=./clock.so program …
 //
 // The file begins with a signed 64-bit number in the machine's own order: so many seconds the wall clock goes before the
-// true one. It is mapped, so that a change counts at once. The monotonic clock is left alone.
+// true one. A second such number may follow, for CLOCK_BOOTTIME, by which Serai measures ages. The file is mapped, so that a
+// change counts at once. The monotonic clock is left alone, and so timers keep their lengths.
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -12,7 +13,9 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
+#include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -24,7 +27,7 @@ __attribute__((constructor)) static void begin(void) {
     const char *path = getenv("CLOCK_CONTROL");
     int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     if (file < 0) return;
-    void *found = mmap(NULL, sizeof *offset, PROT_READ, MAP_SHARED, file, 0);
+    void *found = mmap(NULL, 2 * sizeof *offset, PROT_READ, MAP_SHARED, file, 0);
     close(file);
     if (found != MAP_FAILED) offset = found;
 }
@@ -33,7 +36,25 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
     if (!real_clock_gettime) begin();
     int result = real_clock_gettime(clock, now);
     if (!result && offset && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)) now->tv_sec += *offset;
+    if (!result && offset && clock == CLOCK_BOOTTIME) now->tv_sec += offset[1];
     return result;
+}
+
+// Swift's runtime has one timer on CLOCK_BOOTTIME. The kernel compares its deadlines with the true clock.
+static volatile int boot_timer = -1;
+
+int timerfd_create(int clock, int flags) {
+    int timer = syscall(SYS_timerfd_create, clock, flags);
+    if (clock == CLOCK_BOOTTIME) boot_timer = timer;
+    return timer;
+}
+
+int timerfd_settime(int timer, int flags, const struct itimerspec *wanted, struct itimerspec *earlier) {
+    struct itimerspec moved = *wanted;
+    if (offset && timer == boot_timer && flags & TFD_TIMER_ABSTIME && moved.it_value.tv_sec > 0) {
+        moved.it_value.tv_sec = moved.it_value.tv_sec > offset[1] ? moved.it_value.tv_sec - offset[1] : 1;
+    }
+    return syscall(SYS_timerfd_settime, timer, flags, &moved, earlier);
 }
 
 int gettimeofday(struct timeval *restrict now, void *restrict zone) {
