@@ -302,5 +302,6 @@ def test_every_block_of_the_page_is_used() -> None:
         "A transparent proxy": (1, 2, 1, 0),
         "A terminating gateway": (1, 2, 1, 0),
         "With Docker": (0, 0, 0, 1),
+        "Tokens that stay": (0, 0, 0, 0),
         "If a job does not start": (0, 0, 0, 0),
     }

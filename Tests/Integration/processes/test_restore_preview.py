@@ -137,7 +137,7 @@ def test_an_older_server_restores_only_when_that_is_meant(backup):
             self.send_header("Content-Length", "0")
             self.end_headers()
 
-        do_PUT = do_POST = answer
+        do_GET = do_PUT = do_POST = answer
 
     with http.server.HTTPServer(("127.0.0.1", 0), Older) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
