@@ -50,7 +50,7 @@ struct TokenLives: Sendable {
             return true
         }
         (self.living, self.time) = (living, now)
-        let (old, new): ([Document], [Document]) = self.changes.takeChanged(from: registry)
+        let (old, new): ([Document], [Document]) = self.changes.take(from: registry)
         for document in old { self.note(document, isThere: false) }
         for document in new { self.note(document, isThere: true) }
     }

@@ -2,6 +2,7 @@ import AccessPolicy
 import ClusterAPI
 import PersistentMap
 import Registry
+import Units
 
 /// Finds the watched tokens of a server that need another look, so that the work follows the changes and not the watches.
 /// A token is named here as its requests have sent it.
@@ -23,7 +24,7 @@ public struct WatchedTokens {
     ///   - now: in nanoseconds since 1970.
     /// - Returns: nil if all need one.
     public mutating func takeDue(_ touched: Set<String>, in registry: Registry, at now: UInt64) -> Set<String>? {
-        let changed: [Document] = self.changes.takeChanged(from: registry).old
+        let changed: [Document] = self.changes.take(from: registry).old
         let shared: [UInt64] = [registry.sharedAccessIndex, registry.restoreIndex]
         defer { (self.shared, self.unsettled) = (shared, []) }
         guard shared == self.shared else {

@@ -1,5 +1,6 @@
 import NIOConcurrencyHelpers
 import NIOCore
+import Units
 
 /// Remembers the recent log lines for each address, to avoid repetition. An agent that looks for a server tries many
 /// times a minute, usually with the same result.
@@ -17,7 +18,7 @@ public final class LogThrottle: Sendable {
     /// many other texts.
     public func isNew(_ text: String, of address: String, now: NIODeadline = .now()) -> Bool {
         self.logged.withLockedValue { logged in
-            if logged[address] == nil { Self.makeRoom(&logged) }
+            logged.makeRoom(for: address, within: Self.addressesMax) { $0.values.max() ?? .distantPast }
             var texts = (logged[address] ?? [:]).filter { now - $0.value < Self.interval }
             let isNew = texts[text] == nil && texts.count < Self.textsMax
             if isNew { texts[text] = now }
@@ -30,16 +31,9 @@ public final class LogThrottle: Sendable {
     /// the latest and only line.
     func isChange(to text: String, of address: String, now: NIODeadline = .now()) -> Bool {
         self.logged.withLockedValue { logged in
-            if logged[address] == nil { Self.makeRoom(&logged) }
+            logged.makeRoom(for: address, within: Self.addressesMax) { $0.values.max() ?? .distantPast }
             let before = logged.updateValue([text: now], forKey: address)
             return before?[text] == nil || before?.count != 1
         }
-    }
-
-    /// A full table forgets the quarter of its addresses whose last lines are the oldest.
-    private static func makeRoom(_ logged: inout [String: [String: NIODeadline]]) {
-        guard logged.count >= Self.addressesMax else { return }
-        let byAge: [(String, NIODeadline)] = logged.map { ($0.key, $0.value.values.max() ?? .distantPast) }
-        for (address, _) in byAge.sorted(by: { $0.1 < $1.1 }).prefix(Self.addressesMax / 4) { logged[address] = nil }
     }
 }

@@ -1,4 +1,3 @@
-import AccessPolicy
 import Certificates
 import ClusterAPI
 import Diagnosis
@@ -67,7 +66,7 @@ final class AgentNotices: Sendable {
     func record(_ notice: AgentNotice, of agent: String) {
         let entry: Entry = Entry(notice: notice, received: SystemClock.now())
         self.entries.withLock { entries in
-            entries.dropOldestEighth(for: agent, ifAt: Self.most, by: \.received)
+            entries.makeRoom(for: agent, within: Self.most, worth: \.received)
             entries[agent] = entry
         }
     }

@@ -44,10 +44,10 @@ public struct LocalState: Sendable {
 
     /// The ids of the services that were added, removed or changed between the two states, in order. Some others are among them.
     public func changedServices(since other: LocalState) -> [String] {
-        var ids: Set<ByteKey> = []
-        self.serviceRows.all.forEach(notSharedWith: other.serviceRows.all) { id, _ in ids.insert(id) }
-        other.serviceRows.all.forEach(notSharedWith: self.serviceRows.all) { id, _ in ids.insert(id) }
-        return ids.sorted().map(\.description)
+        var ids: [String] = []
+        self.serviceRows.all.forEachDifference(
+            from: other.serviceRows.all, isSame: { _, _ in false }, { id, _, _ in ids.append(id.description) })
+        return ids
     }
 }
 

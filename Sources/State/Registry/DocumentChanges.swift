@@ -9,13 +9,16 @@ public struct DocumentChanges: Sendable {
 
     public init(kind: String) { self.kind = kind }
 
-    /// Remove `old` first, and then add `new`: both also have some unchanged documents.
+    /// A changed document is in both lists.
     public mutating func take(from registry: Registry) -> (old: [Document], new: [Document]) {
         var (old, new): ([Document], [Document]) = ([], [])
-        let present: PersistentMap<ByteKey, HashedRow<Document>> = registry.documents.rows
-        self.seen.forEach(notSharedWith: present) { if $1.row.kind == self.kind { old.append($1.row) } }
-        present.forEach(notSharedWith: self.seen) { if $1.row.kind == self.kind { new.append($1.row) } }
-        self.seen = present
+        registry.documents.rows.forEachDifference(
+            from: self.seen, isSame: { $0.hash == $1.hash && $0.row.modifyIndex == $1.row.modifyIndex },
+            { [kind = self.kind] _, before, after in
+                if let before, before.row.kind == kind { old.append(before.row) }
+                if let after, after.row.kind == kind { new.append(after.row) }
+            })
+        self.seen = registry.documents.rows
         return (old, new)
     }
 }

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Units
 
 /// When each token was used for the last time, to the hour. Servers join what they know, in any order and repeatedly.
 public struct TokenUses: Sendable, Equatable, Codable {

@@ -118,7 +118,7 @@ public final class AccessUseStore: Sendable {
         }
 
         mutating func noteReport(of node: String, at time: UInt64) {
-            self.nodes.dropOldestEighth(for: node, ifAt: AccessUseStore.mostNodes) { $0 }
+            self.nodes.makeRoom(for: node, within: AccessUseStore.mostNodes) { $0 }
             self.nodes[node] = time
         }
     }
@@ -185,7 +185,7 @@ public final class AccessUseStore: Sendable {
     ///   - registry: this server's state. It may lack a new token that was used at another server.
     ///   - newest: gives a state with all writes before its call, or nil if there is none now.
     public func forgetDeletedTokens(in registry: Registry, newest: () async -> Registry?) async {
-        let changed: [Document] = self.changes.withLock { $0.takeChanged(from: registry).old }
+        let changed: [Document] = self.changes.withLock { $0.take(from: registry).old }
         let doubted: Set<String> = self.state.withLock { state in
             defer { state.doubted = [] }
             return state.doubted.union(changed.lazy.map(\.name))

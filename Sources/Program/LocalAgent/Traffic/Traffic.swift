@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Units
 
 /// A service that calls another one. All names are in lower case.
 public struct TrafficPair: Hashable, Sendable {
@@ -52,15 +53,6 @@ extension Traffic {
             self.makeRoom(for: pair, within: most) { Swift.max($0.requests, $0.connections) }
             self[pair, default: TrafficCounts()] += counts
         }
-    }
-}
-
-extension Dictionary {
-    /// A full dictionary drops the quarter of its values that is worth least, so that it rarely has to sort.
-    mutating func makeRoom(for key: Key, within most: Int, worth: (Value) -> some Comparable) {
-        guard self.count >= most, self[key] == nil else { return }
-        let ordered: [Element] = self.sorted { worth($0.value) > worth($1.value) }
-        self = Dictionary(uniqueKeysWithValues: ordered.prefix(most * 3 / 4).map { ($0.key, $0.value) })
     }
 }
 
