@@ -91,6 +91,8 @@ extension MapNode {
                 return (old, nil)
             }
             self.keys.insert(key, at: slot)
+            // An array doubles by itself. Leaves of large rows would then be half empty.
+            if MemoryLayout<Value>.stride > 64 { self.values.reserveCapacity(self.values.count + 1) }
             self.values.insert(value, at: slot)
             if self.keys.count <= mapWidthLimit { return (nil, nil) }
             return (nil, self.splitLeaf(appended: slot == self.keys.count - 1))

@@ -211,11 +211,15 @@ extension Registry {
             let path = key.dropFirst(Self.bodyPrefix.count)
             guard let slash = path.utf8.firstIndex(of: 0x2F) else { throw .badRow("a document named \(quoted(key))") }
             let (kind, name) = (String(path[..<slash]), String(path[path.index(after: slash)...]))
-            guard var document = self.documents.get(documentKey(kind, name)) else {
+            let place: ByteKey = documentKey(kind, name)
+            guard var document = self.documents.get(place) else {
                 throw .badRow("the body of a document that is not there: \(quoted(key))")
             }
+            // Of the indexes, only the mentions depend on the body.
+            self.noteMentions(place, document, isThere: false)
             document.body = value
-            self.loadDocument(document)
+            self.documents.set(place, document)
+            self.noteMentions(place, document, isThere: true)
         } else if let kind = Self.kind(ofIndexRow: key), let index = Self.bigEndianNumber(value) {
             self.documentIndexes.set(kind, index)
         } else {
