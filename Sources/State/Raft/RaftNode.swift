@@ -52,6 +52,8 @@ public struct RaftNode: Sendable {
     /// The last entry that the state machine was told to apply.
     var handedIndex: LogIndex
     var isFetchingToApply = false
+    /// The last entry that was on the disk at the start.
+    let lastRestored: LogIndex
     /// The newest snapshot on this server's disk.
     var snapshot: SnapshotMeta?
     /// The snapshot that is being loaded. Appends wait until it is finished.
@@ -101,6 +103,7 @@ public struct RaftNode: Sendable {
         self.appliedIndex = snapshotIndex
         self.handedIndex = snapshotIndex
         self.durableIndex = restored.lastIndex
+        self.lastRestored = restored.lastIndex
         self.quarantinedUntil = restored.quarantinedUntil
         self.caughtUpAt = now
         self.electionDeadline = now
@@ -175,6 +178,7 @@ public struct RaftNode: Sendable {
 
     /// The time at which the next tick is needed.
     public var nextDeadline: Instant {
+        if self.hasEntriesToApply { return .start }
         let deadline =
             switch self.state {
             case .leader(let leader): leader.nextHeartbeat
@@ -252,8 +256,13 @@ public struct RaftNode: Sendable {
 
     // MARK: - Apply
 
+    /// True if the next flush would apply or fetch entries, even without an input.
+    public var hasEntriesToApply: Bool {
+        self.installing == nil && self.handedIndex < self.commitIndex && !self.isFetchingToApply
+    }
+
     private mutating func emitApply() {
-        guard self.installing == nil, self.handedIndex < self.commitIndex, !self.isFetchingToApply else { return }
+        guard self.hasEntriesToApply else { return }
         let from = self.handedIndex.next
         guard self.log.isCached(from) else {
             invariant(from >= self.log.firstIndex, "apply \(from), log from \(self.log.firstIndex)")
@@ -263,11 +272,12 @@ public struct RaftNode: Sendable {
             self.out.append(
                 .fetchEntries(
                     peer: self.id, from: from, to: min(self.commitIndex, self.log.cacheFirst.previous),
-                    maxBytes: self.settings.cachedBytes.rawValue))
+                    maxBytes: self.settings.replayBytes.rawValue))
             return
         }
-        let entries = self.log.entries(from: from, through: self.commitIndex, maxCount: .max, maxBytes: .max)
-        self.handToApply(entries)
+        // Later entries are applied at once. A slow follower then takes no more of them than it can apply.
+        let most: Int = from <= self.lastRestored ? self.settings.replayBytes.rawValue : .max
+        self.handToApply(self.log.entries(from: from, through: self.commitIndex, maxCount: .max, maxBytes: most))
     }
 
     mutating func handToApply(_ entries: [Entry]) {

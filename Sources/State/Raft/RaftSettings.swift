@@ -14,6 +14,9 @@ public struct RaftSettings: Sendable, Equatable {
     public var inflightBytes: ByteCount = .mebibytes(8)
     public var appendBytes: ByteCount = .mebibytes(1)
     public var appendEntriesMax: Int = 1024
+    /// One flush applies at most this much of the log that a start has found, or one entry. A long log would otherwise keep a
+    /// leader from its heartbeats.
+    public var replayBytes: ByteCount = .kibibytes(512)
     public var uncommittedBytes: ByteCount = .mebibytes(64)
     public var snapshotChunkBytes: ByteCount = .kibibytes(512)
     /// The size of the cache for recent entries. Followers that need older entries get them from disk.

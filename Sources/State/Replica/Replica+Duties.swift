@@ -9,6 +9,8 @@ import Units
 public struct LeaderDuties: Sendable {
     var term: Term
     var since: Instant
+    /// False until the leader has applied the entries of earlier terms.
+    var hasCaughtUp: Bool = false
     var sessions = DeadlineQueue()
     /// Sessions whose end has been proposed but not applied yet, each with the time at which to propose it again.
     var endingSessions = DeadlineQueue()
@@ -160,6 +162,7 @@ extension Replica {
     mutating func performDuties(at now: Instant, wallTime: UInt64, into directives: inout [ReplicaDirective]) {
         // Until an entry of the leader's own term is applied, no proposal is accepted, so no duty could be completed.
         guard self.isLeader, self.duties != nil, self.registry.appliedTerm == self.raft.term else { return }
+        self.noteCaughtUp(at: now)
         guard self.isConfirmed(at: now, into: &directives) else { return }
         self.expireSessions(at: now, wallTime: wallTime, into: &directives)
         self.proposeStateHash(at: now, wallTime: wallTime, into: &directives)
@@ -170,6 +173,15 @@ extension Replica {
         self.removeSilentAgents(at: now, wallTime: wallTime, into: &directives)
         self.reconcileServers(at: now, wallTime: wallTime, into: &directives)
         self.promoteJoined(at: now, into: &directives)
+    }
+
+    /// Nobody can renew a lease while the leader applies a long log, as after a start. That time does not count.
+    private mutating func noteCaughtUp(at now: Instant) {
+        guard self.duties?.hasCaughtUp == false, let since = self.duties?.since else { return }
+        self.duties?.hasCaughtUp = true
+        guard now.since(since) >= self.settings.raft.electionTimeoutMin else { return }
+        self.duties?.since = now
+        self.grantFullLeases(at: now)
     }
 
     /// Proposes a command of the leader itself.

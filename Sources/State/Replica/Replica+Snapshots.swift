@@ -8,7 +8,7 @@ extension Replica {
         let entries = self.registry.appliedIndex.distance(from: self.snapshotIndex)
         if self.settings.snapshotIsDue(
             entries: entries, bytes: self.bytesSinceSnapshot, rows: self.registry.rowCount,
-            snapshotBytes: self.snapshotBytes)
+            snapshotBytes: self.snapshotBytes, age: self.calledAt.since(self.snapshotAt))
         {
             self.takeSnapshot(into: &directives)
         }
@@ -21,7 +21,7 @@ extension Replica {
         self.mustRewriteSnapshot = false
         self.passChanges(into: &directives)
         self.snapshotInProgress = true
-        self.bytesSinceSnapshot = 0
+        (self.bytesSinceSnapshot, self.snapshotAt) = (0, self.calledAt)
         let index = self.registry.appliedIndex
         let (configuration, configurationIndex) = self.raft.configuration(at: index)
         directives.append(
@@ -63,7 +63,7 @@ extension Replica {
             self.clock.learn(registry.newestWallTime, at: now)
             self.snapshotIndex = meta.index
             self.snapshotBytes = meta.totalBytes
-            self.bytesSinceSnapshot = 0
+            (self.bytesSinceSnapshot, self.snapshotAt) = (0, now)
             self.refuseProposals(into: &directives)
             self.everythingTouched = true
             self.appliedInStep = true

@@ -32,6 +32,8 @@ public struct Replica: Sendable {
     /// The size of all payloads that were applied since the last snapshot began, and the size of that snapshot, in bytes.
     public var bytesSinceSnapshot: UInt64 = 0
     public var snapshotBytes: UInt64 = 0
+    /// When the last snapshot began or arrived. Before the first one, this is the start.
+    public var snapshotAt: Instant
     public var duties: LeaderDuties?
     public var silentAgents: SilentAgents
     public var clock: LogClock
@@ -81,7 +83,7 @@ public struct Replica: Sendable {
         self.settings = settings
         self.registry = registry
         self.clock = LogClock(newest: registry.newestWallTime, at: now)
-        self.calledAt = now
+        (self.calledAt, self.snapshotAt) = (now, now)
         self.silentAgents = SilentAgents(limit: settings.reconnectTimeout, at: now)
         self.snapshotIndex = snapshotIndex
         self.snapshotBytes = restored.snapshot?.totalBytes ?? 0
@@ -106,6 +108,7 @@ public struct Replica: Sendable {
             self.askWhatIsCommitted(at: now, into: &directives)
             self.countSilence(at: now)
             self.performDuties(at: now, wallTime: wallTime, into: &directives)
+            if self.registry.rowCount >= self.settings.largeState { self.snapshotIfDue(into: &directives) }
         case .message(let message):
             self.raftStep(.message(message), at: now, into: &directives)
         case .persisted(let batch):

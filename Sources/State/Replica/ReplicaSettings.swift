@@ -11,6 +11,11 @@ public struct ReplicaSettings: Sendable, Equatable {
     /// A snapshot is also due when the entries since the last one reach this size, or the size of that snapshot if it
     /// is larger. Otherwise, a few large values could let the log grow without limit.
     public var snapshotThresholdBytes: ByteCount = .mebibytes(256)
+    /// From this number of rows on, an eighth of `snapshotThreshold` is enough once the last snapshot is old. A start would
+    /// otherwise apply hundreds of thousands of entries, which takes several times as long as loading their result.
+    public var largeState: Int = 131_072
+    /// Writing a row takes about 10 µs. So these snapshots take less than 3 % of a processor.
+    private static let restForEachRow: Nanoseconds = Nanoseconds(400_000)
     /// The number of entries that stay in the log behind a snapshot, so that a follower which is slightly behind needs
     /// no snapshot.
     public var trailingLogs: Int = 10_240
@@ -38,8 +43,10 @@ public struct ReplicaSettings: Sendable, Equatable {
     /// - Parameters:
     ///   - entries, bytes: applied since the last snapshot, which had a size of `snapshotBytes`.
     ///   - rows: the number of rows in the state now.
-    public func snapshotIsDue(entries: Int, bytes: UInt64, rows: Int, snapshotBytes: UInt64) -> Bool {
-        entries >= max(self.snapshotThreshold, rows / 2)
+    ///   - age: the time since the last snapshot, or since the start.
+    public func snapshotIsDue(entries: Int, bytes: UInt64, rows: Int, snapshotBytes: UInt64, age: Nanoseconds) -> Bool {
+        let isOld: Bool = rows >= self.largeState && age.rawValue >= UInt64(rows) * Self.restForEachRow.rawValue
+        return entries >= (isOld ? max(1, self.snapshotThreshold / 8) : max(self.snapshotThreshold, rows / 2))
             || bytes >= max(UInt64(self.snapshotThresholdBytes.rawValue), snapshotBytes)
     }
 

@@ -111,7 +111,7 @@ final class ReplicaLoop: Sendable {
     private func run(_ state: inout LoopState, _ receivers: Receivers) {
         var directives: [ReplicaDirective] = []
         var now = SystemClock.now()
-        var lastTick = now
+        var (lastTick, lastProgress): (Instant, Instant) = (now, now)
         while let items = self.inbox.take(timeout: Self.pause(state, at: now)) {
             now = SystemClock.now()
             let wallTime = SystemClock.wallTime()
@@ -126,12 +126,25 @@ final class ReplicaLoop: Sendable {
             }
             state.replica.flush(at: now, wallTime: wallTime, into: &directives)
             self.obey(&directives, &state, receivers)
+            if now.since(lastProgress) >= .seconds(5) {
+                lastProgress = now
+                self.logProgress(of: state.replica)
+            }
         }
         self.end([], &state)
     }
 
+    /// A start with a long log takes a while, and the server answers nothing meanwhile.
+    private func logProgress(of replica: Replica) {
+        guard !replica.isReady, replica.registry.appliedIndex < replica.raft.commitIndex else { return }
+        self.logger.info(
+            "applying the log: this server answers when it has finished",
+            metadata: ["applied": "\(replica.registry.appliedIndex)", "of": "\(replica.raft.commitIndex)"])
+    }
+
     /// How long to wait for the next item. An idle server spends most of its processor time on waking up.
     private static func pause(_ state: LoopState, at now: Instant) -> Nanoseconds {
+        if state.replica.raft.hasEntriesToApply, !state.replica.halted { return .zero }
         guard state.replica.isReady, !state.pending.isWaiting else { return Self.tick }
         return max(Self.tick, min(state.replica.longestTick, state.replica.nextDeadline.since(now)))
     }

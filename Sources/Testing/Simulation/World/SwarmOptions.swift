@@ -187,7 +187,10 @@ extension SwarmOptions {
         if random.chance(0.4) { self.raft.inflightMessagesMax = [1, 1, 2, 3, 8][random.below(5)] }
         if random.chance(0.3) { self.raft.inflightBytes = ByteCount(random.within(64...4096)) }
         if random.chance(0.4) { self.raft.appendEntriesMax = [1, 1, 2, 3, 10][random.below(5)] }
-        if random.chance(0.3) { self.raft.appendBytes = ByteCount(random.within(1...2048)) }
+        if random.chance(0.3) {
+            self.raft.appendBytes = ByteCount(random.within(1...2048))
+            self.raft.replayBytes = ByteCount(256 + self.raft.appendBytes.rawValue)
+        }
         if random.chance(0.3) { self.raft.cachedBytes = ByteCount(random.within(0...2048)) }
         if random.chance(0.2) { self.raft.uncommittedBytes = ByteCount(random.within(200...4096)) }
         if random.chance(0.2) { self.raft.readsPendingMax = random.within(1...8) }
