@@ -65,6 +65,10 @@ extension Server {
                     return Ledger(state.registry).refusal(of: key, for: identity)
                         ?? (isReady ? nil : unapplied?.refusal(of: key, for: identity))
                 },
+                keysVersion: {
+                    let (state, isReady): (SharedRegistry, Bool) = loop.published.withLock { ($0.state, $0.isReady) }
+                    return isReady ? state.registry.bindingsVersion : nil
+                },
                 clusterLevel: { loop.published.withLock { $0.registry.featureLevel } })
             let peers = PeerDirectory()
             let cluster = files.credentials.identity.clusterID

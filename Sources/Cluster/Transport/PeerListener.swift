@@ -72,7 +72,10 @@ public final class PeerListener: Sendable {
     public func disconnect(_ node: NodeID) { self.accepted.close { $0?.nodeID == node } }
 
     /// The connections whose peers are known.
-    public var peers: [AcceptedPeer] { self.accepted.peers }
+    public var peers: [AcceptedPeer] { self.peers(greetedAfter: 0) }
+
+    /// The connections whose peers have become known since `greetingCount` had this value.
+    public func peers(greetedAfter count: UInt64) -> [AcceptedPeer] { self.accepted.peers(greetedAfter: count) }
 
     /// The count grows with each connection whose peer becomes known.
     public var greetingCount: UInt64 { self.accepted.greetingCount }
@@ -99,6 +102,8 @@ final class AcceptedConnections: Sendable {
     private struct Connection: Sendable {
         let channel: any Channel
         var peer: AcceptedPeer?
+        /// The `greetingCount` after this peer's greeting. Zero before it.
+        var greeting: UInt64 = 0
 
         var identity: NodeIdentity? { self.peer?.remote.identity }
     }
@@ -133,7 +138,13 @@ final class AcceptedConnections: Sendable {
 
     var count: Int { self.state.withLockedValue { $0.open.count } }
     var greetingCount: UInt64 { self.state.withLockedValue { $0.greetingCount } }
-    var peers: [AcceptedPeer] { self.state.withLockedValue { $0.open.values.compactMap(\.peer) } }
+
+    func peers(greetedAfter count: UInt64) -> [AcceptedPeer] {
+        self.state.withLockedValue { state in
+            state.open.values.indices.filter { state.open.values[$0].greeting > count }
+                .compactMap { state.open.values[$0].peer }
+        }
+    }
 
     func identified(_ number: UInt64, as peer: AcceptedPeer) {
         self.state.withLockedValue { state in
@@ -141,6 +152,7 @@ final class AcceptedConnections: Sendable {
             if connection.identity == nil { state.strangers -= 1 }
             state.open[number]?.peer = peer
             state.greetingCount += 1
+            state.open[number]?.greeting = state.greetingCount
         }
     }
 

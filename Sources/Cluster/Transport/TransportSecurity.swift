@@ -15,11 +15,17 @@ enum ApplicationProtocol {
 /// This node's certificate and the rules for checking others, as TLS contexts. Listener and pool share one instance for
 /// each process. The certificate can be replaced at runtime.
 public final class TransportSecurity: Sendable {
-    struct Contexts: Sendable {
+    /// This is a class, because each connection looks at it every few seconds, and a struct would be copied.
+    final class Contexts: Sendable {
         let credentials: NodeCredentials
         let verifier: CertificateVerifier
         let server: NIOSSLContext
         let client: NIOSSLContext
+
+        init(credentials: NodeCredentials, verifier: CertificateVerifier, server: NIOSSLContext, client: NIOSSLContext)
+        {
+            (self.credentials, self.verifier, self.server, self.client) = (credentials, verifier, server, client)
+        }
     }
 
     /// A server has shown a newer CA than this node's. This says how far the node can trust that CA.
@@ -37,6 +43,7 @@ public final class TransportSecurity: Sendable {
     private let now: @Sendable () -> UnixSeconds
     private let refusal: @Sendable (NodeIdentity) -> NodeRefusal?
     private let keyRefusal: @Sendable (NodeIdentity, KeyHash) -> String?
+    private let keysVersion: @Sendable () -> UInt128?
     private let clusterLevel: @Sendable () -> UInt32
 
     /// - Parameters:
@@ -44,18 +51,22 @@ public final class TransportSecurity: Sendable {
     ///   - refusal: rejects nodes with a valid certificate, such as revoked ones, and says why. It
     ///     runs on event loops and must return quickly.
     ///   - keyRefusal: the same for a node whose id belongs to another key. It runs before each request of a client agent.
+    ///   - keysVersion: while this stays the same, a key that `keyRefusal` has accepted is not asked about again. Nil if there
+    ///     is no such number.
     ///   - clusterLevel: the cluster's feature level. Servers with a lower one are rejected. It must return quickly, too.
     public init(
         _ credentials: NodeCredentials,
         now: @escaping @Sendable () -> UnixSeconds = { .now() },
         refusal: @escaping @Sendable (NodeIdentity) -> NodeRefusal? = { _ in nil },
         keyRefusal: @escaping @Sendable (NodeIdentity, KeyHash) -> String? = { _, _ in nil },
+        keysVersion: @escaping @Sendable () -> UInt128? = { nil },
         clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }
     ) throws(TransportError) {
         self.current = NIOLockedValueBox(try Self.contexts(credentials))
         self.now = now
         self.refusal = refusal
         self.keyRefusal = keyRefusal
+        self.keysVersion = keysVersion
         self.clusterLevel = clusterLevel
     }
 
@@ -91,10 +102,11 @@ public final class TransportSecurity: Sendable {
     /// Why a connected peer is no longer accepted; nil while it is. The check at the start of the connection does not
     /// stay valid forever.
     func complaint(about peer: VerifiedPeer, _ remote: RemotePeer) -> NodeRefusal? {
-        if let until = peer.acceptedUntil, until < self.now() {
+        let chain: VerifiedChain? = peer.chain
+        if let until = chain?.acceptedUntil, until < self.now() {
             return NodeRefusal(.dates, "the certificate of \(remote.identity) has expired")
         }
-        if let authority = peer.authority, !self.credentials.authorities.contains(authority) {
+        if let authority = chain?.authority, !self.contexts.credentials.authorities.contains(authority) {
             return NodeRefusal(
                 .oldKey,
                 "the cluster's key was replaced, and \(remote.identity.name) has no certificate of the new CA. "
@@ -105,7 +117,13 @@ public final class TransportSecurity: Sendable {
     }
 
     func complaint(aboutKeyOf peer: VerifiedPeer) -> NodeRefusal? {
-        peer.chain.flatMap { self.keyRefusal($0.identity, $0.key) }.map { NodeRefusal(.other, $0) }
+        // The version comes first. A change during the question then leads to another question.
+        let version: UInt128? = self.keysVersion()
+        if let version, peer.keyAcceptedIn.withLockedValue({ $0 }) == version { return nil }
+        guard let chain = peer.chain else { return nil }
+        if let text = self.keyRefusal(chain.identity, chain.key) { return NodeRefusal(.other, text) }
+        peer.keyAcceptedIn.withLockedValue { $0 = version }
+        return nil
     }
 
     /// Begins a handshake. The callback stores in `peer` what the peer's certificates prove.
@@ -118,7 +136,7 @@ public final class TransportSecurity: Sendable {
     // MARK: A new key of the cluster
 
     /// True if this node has got a certificate of another CA since the handshake.
-    func hasChangedAuthority(since peer: VerifiedPeer) -> Bool { self.credentials.keyNumber != peer.ownKey }
+    func hasChangedAuthority(since peer: VerifiedPeer) -> Bool { self.contexts.credentials.keyNumber != peer.ownKey }
 
     /// This stream has an element after a connection has failed because the server has a newer CA than this node. Only
     /// one task may read this.
@@ -215,6 +233,8 @@ final class VerifiedPeer: Sendable {
     private let outcome = NIOLockedValueBox(Outcome.unknown)
     /// The number of the cluster's key behind the certificate that this side shows; 0 if it shows none.
     let ownKey: UInt32
+    /// The `keysVersion` in which the peer's key was last accepted.
+    let keyAcceptedIn: NIOLockedValueBox<UInt128?> = NIOLockedValueBox(nil)
 
     init(ownKey: UInt32 = 0) { self.ownKey = ownKey }
 
@@ -245,7 +265,6 @@ final class VerifiedPeer: Sendable {
     }
 
     var identity: NodeIdentity? { self.chain?.identity }
-    var acceptedUntil: UnixSeconds? { self.chain?.acceptedUntil }
     var authority: AuthorityID? { self.chain?.authority }
 
     var newerAuthority: TransportSecurity.NewerAuthority? {

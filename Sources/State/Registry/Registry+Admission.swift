@@ -19,7 +19,12 @@ extension Registry {
     /// Documents of these kinds stay through a restore.
     static let lastingKinds = Self.admissionKinds
 
-    /// True if the id belongs to a key with another hash. It is asked before each request of a client agent.
+    /// Changes whenever an answer of `binds` may change. The term tells the states of two recoveries apart.
+    public var bindingsVersion: UInt128 {
+        UInt128(self.appliedTerm.rawValue) << 64 | UInt128(self.documentIndex(Self.joinKind))
+    }
+
+    /// True if the id belongs to a key with another hash.
     public func binds(_ id: NodeID, toOtherKeyThan hash: [UInt8]) -> Bool {
         self.documents.get(documentKey(Self.joinKind, Self.bindingPrefix + id.uuid)).map { !$0.body.starts(with: hash) }
             ?? false

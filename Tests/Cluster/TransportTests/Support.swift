@@ -203,13 +203,15 @@ struct TestServer: Sendable {
         _ cluster: TestCluster, handler: Recorder = Recorder(), settings: TransportSettings = patient,
         id: UInt64 = 1, credentials: NodeCredentials? = nil, now: @escaping @Sendable () -> UnixSeconds = { .now() },
         refusal: @escaping @Sendable (NodeIdentity) -> String? = { _ in nil },
+        keyRefusal: @escaping @Sendable (NodeIdentity, KeyHash) -> String? = { _, _ in nil },
+        keysVersion: @escaping @Sendable () -> UInt128? = { nil },
         clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }, logger: Logger = silent
     ) async throws {
         self.cluster = cluster
         self.security = try TransportSecurity(
             credentials ?? cluster.credentials(.server, "server-\(id)", id), now: now,
             refusal: { refusal($0).map { NodeRefusal(.other, $0) } },
-            clusterLevel: clusterLevel)
+            keyRefusal: keyRefusal, keysVersion: keysVersion, clusterLevel: clusterLevel)
         self.handler = handler
         self.listener = try await PeerListener.start(
             address: "127.0.0.1", port: 0, security: self.security,

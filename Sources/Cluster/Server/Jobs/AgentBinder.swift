@@ -18,7 +18,7 @@ struct AgentBinder: RepeatedJob {
             count != self.checked, let registry = self.server.currentView?.registry, registry.hasDocuments
         else { return }
         let ledger: Ledger = Ledger(registry)
-        let unbound: [NodeBinding] = listener.peers.compactMap { peer in
+        let unbound: [NodeBinding] = listener.peers(greetedAfter: self.checked).compactMap { peer in
             let node: NodeIdentity = peer.remote.identity
             guard node.role == .agent, let key = peer.nodeKey, !ledger.isBound(node.nodeID) else { return nil }
             return NodeBinding(id: node.nodeID, name: node.name, key: key)
