@@ -34,6 +34,7 @@ public final class Journal: @unchecked Sendable {
     /// When the newest change has arrived.
     private var changedAt: Instant = SystemClock.now()
     private var lastProblem = ""
+    private var shrinkFailure: String?
     /// Set while another process locks the file: what the journal gets as soon as the file is free.
     private var waiting: (snapshot: String?, changes: [LoggedChanges])?
 
@@ -183,9 +184,15 @@ public final class Journal: @unchecked Sendable {
         if minute == self.trimmedAt { return }
         self.trimmedAt = minute
         let next = self.digest.lastID + 1
-        try storage.trim(
+        let failure: String? = try storage.trim(
             mostRows: Self.rowsMax, rowsBeforeTime: newest - min(newest, self.retention.rawValue),
             valuesBefore: next - min(next, Self.valuesMax), valuesBeforeTime: newest - min(newest, Self.valueTime))
+        if let failure, failure != self.shrinkFailure {
+            self.logger.warning(
+                "the file of the journal can't shrink: it keeps its size until the next attempt",
+                metadata: ["file": "\(self.path)", "reason": "\(failure)"])
+        }
+        self.shrinkFailure = failure
     }
 
     private func note(_ error: StorageError) {

@@ -113,9 +113,11 @@ public final class JournalStorage {
     }
 
     /// Removes old rows, and the values of others. Beyond `mostRows`, the most numerous kinds lose their oldest rows.
+    /// - Returns: why the file has not shrunk. That loses nothing, and the next call tries again.
+    @discardableResult
     public func trim(
         mostRows: Int64, rowsBeforeTime time: UInt64, valuesBefore valueID: UInt64, valuesBeforeTime valueTime: UInt64
-    ) throws(StorageError) {
+    ) throws(StorageError) -> String? {
         try self.together {
             let removal = try self.file.prepare("DELETE FROM journal WHERE wall_time_ns<?1")
             removal.bind(1, time)
@@ -127,11 +129,15 @@ public final class JournalStorage {
             emptying.bind(2, valueTime)
             try emptying.run()
         }
-        // A failure loses nothing, and the next call tries again.
-        try? self.shrink()
+        do {
+            try self.shrink()
+            return nil
+        } catch {
+            return error.text
+        }
     }
 
-    /// Each kind gets an equal share of the rows. What the rare ones leave of theirs goes to the others.
+    /// Each kind gets an equal share of the rows. The others get the part that rare kinds don't need.
     private func cut(to most: Int64) throws(SQLiteFailure) {
         guard try self.file.integer("SELECT count(*) FROM journal") ?? 0 > most else { return }
         let counting: SQLiteStatement = try self.file.prepare(

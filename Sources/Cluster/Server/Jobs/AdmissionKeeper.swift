@@ -27,9 +27,8 @@ struct AdmissionKeeper: RepeatedJob {
             )
         }
         if shutOuts != self.obeyed, await self.removeShutOutServers(view.registry) { self.obeyed = shutOuts }
-        if joins != self.counted, self.seconds.isMultiple(of: 60) {
+        if joins != self.counted, self.seconds.isMultiple(of: 60), await self.removeOldRecords(view.registry) {
             self.counted = joins
-            await self.removeOldRecords(view.registry)
         }
     }
 
@@ -59,9 +58,13 @@ struct AdmissionKeeper: RepeatedJob {
         return false
     }
 
-    private func removeOldRecords(_ registry: Registry) async {
+    /// - Returns: false if a removal has failed.
+    private func removeOldRecords(_ registry: Registry) async -> Bool {
         for kind in [Join.kind, KnownToken.kind] {
-            await self.server.remove(Ledger(registry).surplus(of: kind, now: .now()), of: kind)
+            guard await self.server.remove(Ledger(registry).surplus(of: kind, now: .now()), of: kind) else {
+                return false
+            }
         }
+        return true
     }
 }

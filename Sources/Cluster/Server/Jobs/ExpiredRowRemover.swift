@@ -1,6 +1,8 @@
 import ClusterAPI
+import Logging
 import Protocol
 import Registry
+import Transport
 import Units
 
 /// Each log entry removes a few expired tombstones and lock delays. Transactions can make them faster than that, and an idle
@@ -9,11 +11,16 @@ struct ExpiredRowRemover: RepeatedJob {
     let server: Server
     /// The newest time in the log, and when this job first saw it. The log's clock runs on from there.
     var seen: (logTime: UInt64, at: Instant) = (0, .start)
+    let warnings: LogThrottle = LogThrottle()
     var pause: Nanoseconds? { .seconds(5) }
 
     mutating func work() async {
         while !Task.isCancelled, self.server.isLeader, case let count = self.entriesNeeded(), count > 0 {
-            guard await self.write(count) else { return }
+            guard let failure = await self.write(count) else { continue }
+            guard self.server.isLeader, !Task.isCancelled, self.warnings.isNew("failed", of: "") else { return }
+            return self.server.logger.warning(
+                "expired tombstones and lock delays were not removed: the leader tries again later",
+                metadata: ["reason": "\(failure)"])
         }
     }
 
@@ -24,17 +31,22 @@ struct ExpiredRowRemover: RepeatedJob {
         return registry.entriesToTidy(at: self.seen.logTime &+ now.since(self.seen.at).rawValue)
     }
 
-    /// - Returns: false if a write has failed. The next round tries again.
-    private func write(_ count: Int) async -> Bool {
-        await withTaskGroup(of: Bool.self) { [server = self.server] group in
+    /// - Returns: why a write has failed.
+    private func write(_ count: Int) async -> ClusterError? {
+        await withTaskGroup(of: ClusterError?.self) { [server = self.server] group in
             for _ in 0..<count {
                 group.addTask {
                     var command: LogCommand = LogCommand()
                     command.sessionDestroy = LogSessionDestroy()
-                    return (try? await server.propose(command, identity: "leader", timeout: .seconds(10))) != nil
+                    do throws(ClusterError) {
+                        _ = try await server.propose(command, identity: "leader", timeout: .seconds(10))
+                        return nil
+                    } catch {
+                        return error
+                    }
                 }
             }
-            return await group.allSatisfy { $0 }
+            return await group.reduce(nil) { $0 ?? $1 }
         }
     }
 }

@@ -196,10 +196,11 @@ private struct Login {
     }
 
     private func refuseTooMany(_ method: AuthMethod, _ registry: Registry) throws(APIError) {
-        let isFull: Bool? = self.api.serverCallers?.logins.withLock {
+        guard let callers = self.api.serverCallers else { throw APIError(401, "ACL support disabled") }
+        let isFull: Bool = callers.logins.withLock {
             $0.isFull(method.createIndex, most: method.tokenLimit, in: registry, at: SystemClock.wallTime())
         }
-        if isFull != true { return }
+        if !isFull { return }
         throw APIError(
             429, "auth method \"\(method.name)\" has \(method.tokenLimit) tokens, which is its MaxTokens",
             retryAfter: 30)

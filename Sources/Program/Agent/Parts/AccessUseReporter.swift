@@ -45,14 +45,16 @@ final class AccessUseReporter: NodePart {
         let name: String = node.role.cluster.identity.nodeName
         guard case .server = node.role else { return AccessUses(node: name) }
         let store = AccessUseStore(at: Self.now)
-        if let stored = try? OpenFile(reading: self.path(node)).readToEnd() {
-            if let report = AccessUseReport(bytes: stored) {
-                store.restore(report, at: Self.now)
-            } else {
-                node.logger.warning(
-                    "can't read the file with the used rights: starting with an empty one",
-                    metadata: ["file": "\(self.path(node))"])
+        do throws(FileFailure) {
+            guard let report = AccessUseReport(bytes: try OpenFile(reading: self.path(node)).readToEnd()) else {
+                throw FileFailure(contentOf: self.path(node), "it is damaged")
             }
+            store.restore(report, at: Self.now)
+        } catch {
+            node.logger.log(
+                level: error.isMissing ? .trace : .warning,
+                "can't read the file with the used rights: starting with an empty one",
+                metadata: ["file": "\(self.path(node))", "reason": "\(error.reason)"])
         }
         return AccessUses(node: name, store: store)
     }
