@@ -44,10 +44,14 @@ enum AccessUseHandlers {
         var trial = AccessTrial(registry, datacenter: api.cluster.identity.datacenter)
         let refusals = trial.refusals(all.uses)
         let silent = self.silent(in: registry, all.nodes ?? [:])
+        let began: UInt64 = min(all.began ?? 0, self.now)
+        let coversPeriod: Bool = began <= (try self.since(request))
         return .json(request, capacity: refusals.count * 256 + 256) { writer in
             writer.object { writer in
                 writer.field("Rights", all.uses.count)
                 writer.field("NotRecorded", all.lost)
+                writer.field("RecordedSince", RFC3339.format(began * 1_000_000_000))
+                writer.field("CoversPeriod", coversPeriod)
                 writer.field("MissingServers", missing)
                 writer.field("SilentNodes", silent)
                 writer.array("Refusals", refusals) { $0.refusal($1, of: Self.services(of: $1.use.user, in: registry)) }
@@ -128,6 +132,8 @@ enum AccessUseHandlers {
             }
             all.uses += report.uses
             all.lost += report.lost
+            // Only one server has the uses of an agent.
+            all.began = max(all.began ?? 0, report.began ?? 0)
             if let tokens = report.tokens { all.tokens?.join(tokens, at: self.now) }
             all.nodes?.merge(report.nodes ?? [:]) { max($0, $1) }
         }

@@ -28,6 +28,21 @@ import Units
         self.store.merge(report, from: "n", at: Self.now)
     }
 
+    @Test func aRecordKeepsItsBeginningThroughItsFile() throws {
+        var stored = try #require(AccessUseReport(bytes: self.store.stored.bytes))
+        func began() -> UInt64? {
+            let later = AccessUseStore(at: Self.now + 500)
+            later.restore(stored, at: Self.now + 500)
+            return later.report(since: 0).began
+        }
+        #expect(began() == Self.now)
+        // The files of 0.4.0 have only the beginning of the last uses.
+        (stored.began, stored.tokens) = (nil, TokenUses(since: Self.now - 7))
+        #expect(began() == Self.now - 7)
+        stored.tokens = nil
+        #expect(began() == Self.now + 500)
+    }
+
     /// The tokens that have rights in the record after tidying, and those that have a last use.
     private func tidied(own: Registry? = nil, hasLeader: Bool = true) async -> [[String]] {
         await self.store.forgetDeletedTokens(in: own ?? self.registry) { hasLeader ? self.registry : nil }
@@ -72,6 +87,6 @@ import Units
     func manyNodes() {
         for number in 0...UInt64(20_000) { self.store.merge(.init(), from: "n\(number)", at: Self.now + number) }
         let nodes = self.store.report(since: 0).nodes ?? [:]
-        #expect(nodes.count == 17_501 && nodes["n20000"] != nil && nodes["n2499"] == nil && nodes["n2500"] != nil)
+        #expect(nodes.count == 15_001 && nodes["n20000"] != nil && nodes["n4999"] == nil && nodes["n5000"] != nil)
     }
 }

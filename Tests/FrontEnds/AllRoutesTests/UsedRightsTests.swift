@@ -78,6 +78,7 @@ extension APIFixture {
         let refusals = try JSONValue.parse(found.bytes).fields["Refusals"]?.elements.map(\.fields) ?? []
         let seen = refusals.map { "\($0["Access"]?.text ?? "") \($0["Name"]?.text ?? "") \($0["Count"]?.integer ?? 0)" }
         #expect(seen == ["read app/a 3", "write app/b 1"])
+        #expect(try JSONValue.parse(found.bytes).fields["RecordedSince"]?.text?.isEmpty == false)
         #expect(refusals.allSatisfy { $0["Node"]?.text == "s1" && $0["AccessorID"]?.text == "" })
         #expect(await fixture.get("/v1/internal/acl/dry-run").status == 403)
 

@@ -88,6 +88,8 @@ public struct AccessUseReport: Sendable, Codable {
     public var tokens: TokenUses?
     /// The nodes that have reported, with the time of their last report in seconds since 1970.
     public var nodes: [String: UInt64]?
+    /// When a server has begun its record of rights, in seconds since 1970.
+    public var began: UInt64?
 
     public init() {}
 

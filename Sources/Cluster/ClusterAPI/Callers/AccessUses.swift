@@ -90,6 +90,8 @@ public final class AccessUseStore: Sendable {
     private struct State {
         var day = AccessDay()
         var tokens: TokenUses
+        /// When `day` has begun, in seconds since 1970.
+        var began: UInt64
         /// The last report of each node, in seconds since 1970.
         var nodes: [String: UInt64] = [:]
         /// The accessors that may belong to no token: they are new here, or their tokens have changed.
@@ -129,7 +131,7 @@ public final class AccessUseStore: Sendable {
     private let changes: Mutex<DocumentChanges> = Mutex(DocumentChanges(kind: AccessToken.kind))
 
     /// - Parameter time: now, in seconds since 1970.
-    public init(at time: UInt64) { self.state = Mutex(State(tokens: TokenUses(since: time))) }
+    public init(at time: UInt64) { self.state = Mutex(State(tokens: TokenUses(since: time), began: time)) }
 
     /// - Parameters:
     ///   - node: who reports. Nil for another server, which tells only about tokens.
@@ -161,7 +163,7 @@ public final class AccessUseStore: Sendable {
         self.state.withLock { state in
             var report = AccessUseReport()
             (report.uses, report.lost) = state.day.rows(since: time)
-            report.tokens = state.tokens
+            (report.tokens, report.began) = (state.tokens, state.began)
             report.nodes = state.nodes.filter { $0.value >= time }
             return report
         }
@@ -212,7 +214,7 @@ public final class AccessUseStore: Sendable {
         self.state.withLock { state in
             var report = AccessUseReport()
             report.uses = state.day.stored
-            report.tokens = state.tokens
+            (report.tokens, report.began) = (state.tokens, state.began)
             report.nodes = state.nodes
             return report
         }
@@ -222,6 +224,7 @@ public final class AccessUseStore: Sendable {
     public func restore(_ stored: AccessUseReport, at time: UInt64) {
         self.state.withLock { state in
             state.day.add(stored: stored.uses)
+            state.began = min(state.began, stored.began ?? stored.tokens?.since ?? time)
             state.doubted.formUnion(stored.uses.lazy.compactMap(\.accessor))
             if let tokens = stored.tokens { state.join(tokens, at: time) }
             state.nodes.merge(stored.nodes ?? [:]) { max($0, $1) }

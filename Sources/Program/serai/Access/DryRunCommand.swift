@@ -92,6 +92,11 @@ public struct DryRunAnswer: Sendable {
         if let lost = answer.fields["NotRecorded"]?.integer, lost > 0 {
             warnings.append("Warning: the record was full, so \(lost) uses of rights are missing")
         }
+        if answer.fields["CoversPeriod"] == .bool(false) {
+            warnings.append(
+                "Warning: a server has begun its record at \(answer["RecordedSince"].printable), so earlier uses may be missing"
+            )
+        }
         self.warnings = warnings
     }
 
