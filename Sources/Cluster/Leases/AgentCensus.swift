@@ -5,6 +5,7 @@ import Units
 public struct AgentCensus: Sendable {
     private struct Report {
         var names: [String]
+        var newcomers: Set<String>
         let number: UInt64
         let first: Instant
         var last: Instant
@@ -12,7 +13,7 @@ public struct AgentCensus: Sendable {
 
     /// The reports, by the address of the server.
     private var reports: [String: Report] = [:]
-    /// The agents of lost servers that no server has reported since, with the time of the last report.
+    /// The agents of lost servers that have not renewed a lease since, with the time of the last report.
     private var lost: [String: Instant] = [:]
 
     /// When a server has last reported one of `lost`.
@@ -28,14 +29,19 @@ public struct AgentCensus: Sendable {
 
     public init() {}
 
-    /// A new leader does not know where the agents are. Those that no server has reported count as stranded.
+    /// A new leader does not know where the agents are. Those that have not renewed at a server count as stranded.
     public mutating func begin(with agents: [String], at now: Instant) {
         self.hasBegun = true
-        for name in Set(agents).subtracting(self.reports.values.flatMap(\.names)) { self.lost[name] = now }
+        let settled: [String] = self.reports.values.flatMap { Set($0.names).subtracting($0.newcomers) }
+        for name in Set(agents).subtracting(settled) { self.lost[name] = now }
     }
 
-    /// - Parameter server: empty for a learner or an older server. No agent moves from or to these.
-    public mutating func note(_ names: [String], at server: String, number: UInt64 = 0, now: Instant) {
+    /// - Parameters:
+    ///   - newcomers: these stay stranded. An agent that was refused may pause for longer than its lease lasts.
+    ///   - server: empty for a learner or an older server. No agent moves from or to these.
+    public mutating func note(
+        _ names: [String], newcomers: Set<String> = [], at server: String, number: UInt64 = 0, now: Instant
+    ) {
         guard self.reports[server] != nil || self.reports.count < Self.mostServers else { return }
         // The server has started again before its silence was noticed. Reports can also overtake each other, but only few.
         if let earlier = self.reports[server], number < earlier.number, earlier.number - number > 5 {
@@ -43,11 +49,13 @@ public struct AgentCensus: Sendable {
             self.reports[server] = nil
         }
         if !self.lost.isEmpty {
-            for name in names where self.lost.removeValue(forKey: name) != nil { self.lastReturn = now }
+            for name in names where !newcomers.contains(name) && self.lost.removeValue(forKey: name) != nil {
+                self.lastReturn = now
+            }
         }
         if server.isEmpty { return }
         self.reports[server] = Report(
-            names: names, number: number, first: self.reports[server]?.first ?? now, last: now)
+            names: names, newcomers: newcomers, number: number, first: self.reports[server]?.first ?? now, last: now)
     }
 
     /// The grace for agents whose usual one is this. It covers their longest pause between two searches, too.

@@ -9,6 +9,8 @@ public struct AgentLeases: Sendable {
         var coordinate: Coordinate?
         /// True if the agent was told that this server stops.
         var isDismissed: Bool = false
+        /// True until the agent renews. It may have been refused, or have given up before the answer came.
+        var isNewcomer: Bool = true
     }
 
     /// The leases, by the name of the node.
@@ -37,10 +39,10 @@ public struct AgentLeases: Sendable {
     public var hasDismissedAll: Bool { self.leases.values.allSatisfy(\.isDismissed) }
 
     /// - Parameter isOwner: false while the name belongs to an earlier incarnation of the node, whose lease must expire.
-    public mutating func note(_ name: String, isOwner: Bool, _ coordinate: Coordinate, at now: Instant) {
+    public mutating func note(_ name: String, isOwner: Bool, isFirst: Bool, _ coordinate: Coordinate, at now: Instant) {
         guard isOwner else { return }
         var lease: Lease = self.leases[name] ?? Lease(seen: now)
-        (lease.seen, lease.isDismissed) = (now, self.isDismissing)
+        (lease.seen, lease.isDismissed, lease.isNewcomer) = (now, self.isDismissing, lease.isNewcomer && isFirst)
         if lease.coordinate != coordinate, coordinate.isSensible {
             lease.coordinate = coordinate
             self.moved.insert(name)
@@ -56,6 +58,11 @@ public struct AgentLeases: Sendable {
             self.moved.remove(name)
         }
         return self.leases.keys.sorted()
+    }
+
+    /// The names of the agents that may not use this server although they have asked it, in order.
+    public var newcomers: [String] {
+        self.leases.indices.filter { self.leases.values[$0].isNewcomer }.map { self.leases.keys[$0] }.sorted()
     }
 
     /// - Parameter ofAll: true to include the agents whose coordinates were found in the registry.

@@ -99,7 +99,7 @@ extension RaftWire {
             readPosition: try Self.number(wire.readPosition, "read_position"),
             sequence: try Self.number(wire.sequence, "sequence"),
             applied: try Self.index(wire.applied, "applied"),
-            quarantined: wire.quarantined)
+            quarantined: wire.quarantined, replaying: wire.replaying)
     }
 
     private static func decode(_ wire: PeerSnapshotChunk, term: Term) throws(RaftWireError)

@@ -78,6 +78,7 @@ public enum RaftWire {
         wire.sequence = response.sequence
         wire.applied = response.applied.rawValue
         wire.quarantined = response.quarantined
+        wire.replaying = response.replaying
         return wire
     }
 

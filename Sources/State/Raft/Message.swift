@@ -74,14 +74,16 @@ public struct Message: Sendable, Equatable {
         /// The highest read position that the follower has seen in this term.
         public var readPosition: UInt64
         public var sequence: UInt64
-        /// The last entry that the follower has applied. Only shown to operators.
+        /// The last entry that the follower has applied.
         public var applied: LogIndex
         /// The sender's disk may have lost acknowledged entries. It counts towards no quorum until it has caught up.
         public var quarantined: Bool
+        /// The sender still applies the log that its start has found, and answers no client.
+        public var replaying: Bool
 
         public init(
             rejected: Bool, matchIndex: LogIndex, hintIndex: LogIndex, hintTerm: Term, readPosition: UInt64,
-            sequence: UInt64, applied: LogIndex, quarantined: Bool
+            sequence: UInt64, applied: LogIndex, quarantined: Bool, replaying: Bool = false
         ) {
             self.rejected = rejected
             self.matchIndex = matchIndex
@@ -91,6 +93,7 @@ public struct Message: Sendable, Equatable {
             self.sequence = sequence
             self.applied = applied
             self.quarantined = quarantined
+            self.replaying = replaying
         }
     }
 

@@ -32,6 +32,11 @@ public struct Progress: Sendable, Equatable {
     /// do not mention a quarantine date from before the loss.
     var quarantinedThrough: UInt64 = 0
     public internal(set) var appliedIndex = LogIndex.zero
+    /// The server still applies the log that its start has found.
+    var isReplaying: Bool = false
+
+    /// How far the server is of use: as a leader, and for clients. A quorum counts `matchIndex`.
+    public var usableIndex: LogIndex { self.isReplaying ? min(self.matchIndex, self.appliedIndex) : self.matchIndex }
 
     /// In state `probe`: an append is under way. A response or the next heartbeat clears it.
     var isPaused = false

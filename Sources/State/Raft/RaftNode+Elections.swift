@@ -45,7 +45,7 @@ extension RaftNode {
             // Another leader may have committed entries since a majority has last answered.
             let heard: [Instant] = self.configuration.voters
                 .map { voter in leader.peers.first { $0.id == voter.id }?.progress.lastContact ?? now }.sorted()
-            self.caughtUpAt = heard.isEmpty ? now : heard[(heard.count - 1) / 2]
+            self.committedAt = heard.isEmpty ? now : heard[(heard.count - 1) / 2]
             self.awaitedCommit = nil
         }
         if case .follower = self.state { return }

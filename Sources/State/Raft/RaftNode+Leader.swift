@@ -137,15 +137,15 @@ extension RaftNode {
     }
 
     func bestHeir(_ leader: LeaderState, preferring favourite: NodeID? = nil, at now: Instant) -> NodeID? {
-        var best: (id: NodeID, match: LogIndex)?
+        var best: (id: NodeID, index: LogIndex)?
         for (id, progress) in leader.peers
         where self.configuration.voters.contains(where: { $0.id == id }) && !progress.isQuarantined
             && now.since(progress.lastContact) < self.settings.electionTimeoutMin
         {
-            if let best, progress.matchIndex < best.match || progress.matchIndex == best.match && id != favourite {
+            if let best, progress.usableIndex < best.index || progress.usableIndex == best.index && id != favourite {
                 continue
             }
-            best = (id, progress.matchIndex)
+            best = (id, progress.usableIndex)
         }
         return best?.id
     }

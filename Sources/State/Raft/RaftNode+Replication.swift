@@ -219,7 +219,7 @@ extension RaftNode {
                 Message.AppendResponse(
                     rejected: false, matchIndex: verified, hintIndex: .zero, hintTerm: .zero,
                     readPosition: append.readPosition, sequence: append.sequence, applied: self.appliedIndex,
-                    quarantined: self.isQuarantined)),
+                    quarantined: self.isQuarantined, replaying: self.isReplaying)),
             to: peer, after: .log)
     }
 
@@ -231,7 +231,7 @@ extension RaftNode {
                 Message.AppendResponse(
                     rejected: true, matchIndex: .zero, hintIndex: self.log.lastIndex, hintTerm: self.log.lastTerm,
                     readPosition: append.readPosition, sequence: 0, applied: self.appliedIndex,
-                    quarantined: self.isQuarantined)),
+                    quarantined: self.isQuarantined, replaying: self.isReplaying)),
             to: peer, after: .hardState)
     }
 
@@ -239,9 +239,9 @@ extension RaftNode {
     private mutating func noteProgress(towards commit: LogIndex, at now: Instant) {
         if let awaited = self.awaitedCommit {
             if self.commitIndex < awaited.index { return }
-            self.caughtUpAt = max(self.caughtUpAt, awaited.heard)
+            self.committedAt = max(self.committedAt, awaited.heard)
         }
-        if self.commitIndex >= commit { self.caughtUpAt = now }
+        if self.commitIndex >= commit { self.committedAt = now }
         self.awaitedCommit = self.commitIndex < commit ? (commit, now) : nil
     }
 
@@ -281,7 +281,8 @@ extension RaftNode {
                 Message.AppendResponse(
                     rejected: true, matchIndex: append.previousIndex, hintIndex: index,
                     hintTerm: self.log.term(at: index) ?? .zero, readPosition: append.readPosition,
-                    sequence: append.sequence, applied: self.appliedIndex, quarantined: self.isQuarantined)),
+                    sequence: append.sequence, applied: self.appliedIndex, quarantined: self.isQuarantined,
+                    replaying: self.isReplaying)),
             to: peer, after: .hardState)
     }
 
@@ -298,7 +299,7 @@ extension RaftNode {
         self.withProgress(of: peer) {
             $0.lastContact = now
             if response.quarantined { $0.heardOfQuarantine() } else if !isOld { $0.isQuarantined = false }
-            $0.appliedIndex = response.applied
+            ($0.appliedIndex, $0.isReplaying) = (response.applied, response.replaying)
             $0.readPosition = max($0.readPosition, response.readPosition)
         }
         // The server sent this response before its disk lost entries, so it may no longer have what it accepted.

@@ -77,7 +77,9 @@ public struct RaftNode: Sendable {
     public internal(set) var lastLeaderContact: Instant
     /// The last moment of which this server has all commits, as far as a leader has told. A follower can hear its leader and
     /// still fall behind, for example with a full disk. Not kept up while this server leads.
-    public internal(set) var caughtUpAt: Instant
+    var committedAt: Instant
+    /// The last `committedAt` for which this server has also applied the commits.
+    public private(set) var caughtUpAt: Instant
     /// The oldest commit index of a leader that this server has not reached, and when it has heard of it.
     var awaitedCommit: (index: LogIndex, heard: Instant)?
     var nextContext: UInt64
@@ -105,7 +107,7 @@ public struct RaftNode: Sendable {
         self.durableIndex = restored.lastIndex
         self.lastRestored = restored.lastIndex
         self.quarantinedUntil = restored.quarantinedUntil
-        self.caughtUpAt = now
+        (self.committedAt, self.caughtUpAt) = (now, now)
         self.electionDeadline = now
         self.lastLeaderContact = now
         self.nextContext = 0
@@ -156,7 +158,7 @@ public struct RaftNode: Sendable {
             && self.commitIndex.distance(from: progress.matchIndex) <= self.settings.promotionLagMax
     }
     /// Copies the progress with its whole window, so do not use it on the hot path.
-    func progress(of peer: NodeID) -> Progress? {
+    public func progress(of peer: NodeID) -> Progress? {
         guard case .leader(let leader) = self.state, let position = leader.position(of: peer) else { return nil }
         return leader.peers[position].progress
     }
@@ -226,6 +228,7 @@ public struct RaftNode: Sendable {
         self.emitBatch(at: now)
         self.emitApply()
         if case .leader = self.state { self.stepDownIfRemoved(at: now) }
+        if self.handedIndex >= self.commitIndex { self.caughtUpAt = self.committedAt }
         self.log.trimCache(
             limit: self.settings.cachedBytes.rawValue, count: self.settings.cachedEntriesMax,
             needed: min(self.handedIndex, self.durableIndex, self.commitIndex))
@@ -244,7 +247,9 @@ public struct RaftNode: Sendable {
         case .leader: self.leaderTick(at: now)
         case .follower, .preCandidate, .candidate:
             self.retryReads(at: now)
-            if now >= self.electionDeadline { self.campaign(at: now) }
+            // A server that has applied its log should win, because it can take writes at once.
+            let delay: Nanoseconds = self.isReplaying ? self.settings.electionTimeoutMax : .zero
+            if now >= self.electionDeadline + delay { self.campaign(at: now) }
         }
     }
 
@@ -260,6 +265,9 @@ public struct RaftNode: Sendable {
     public var hasEntriesToApply: Bool {
         self.installing == nil && self.handedIndex < self.commitIndex && !self.isFetchingToApply
     }
+
+    /// True while committed entries of the log that the start has found are not applied.
+    var isReplaying: Bool { self.handedIndex < min(self.commitIndex, self.lastRestored) }
 
     private mutating func emitApply() {
         guard self.hasEntriesToApply else { return }

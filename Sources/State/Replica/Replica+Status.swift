@@ -22,8 +22,8 @@ extension Replica {
             progress.id = member.id.rawValue
             if member.id == self.id {
                 progress.matchIndex = self.raft.lastIndex.rawValue
-            } else if let match = self.raft.matchIndex(of: member.id) {
-                progress.matchIndex = match.rawValue
+            } else if let known = self.raft.progress(of: member.id) {
+                (progress.matchIndex, progress.quarantined) = (known.usableIndex.rawValue, known.isQuarantined)
                 let contact = self.raft.lastContact(with: member.id)
                 progress.lastContactMs = contact.map { now.since($0).rawValue / 1_000_000 } ?? UInt64.max
             }

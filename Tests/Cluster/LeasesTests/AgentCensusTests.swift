@@ -1,4 +1,5 @@
 import Leases
+import Registry
 import Testing
 import Units
 
@@ -33,6 +34,20 @@ struct AgentCensusTests {
         census.begin(with: ["n", "other"], at: self.at(0))
         census.note(["n"], at: "", now: self.at(1))
         #expect(census.stranded(at: self.at(9), grace: .seconds(30)) == ["other"])
+    }
+
+    /// Both agents ask a server during its election. One is refused and pauses, and the other stays.
+    @Test(arguments: [0, 2])
+    func anAgentThatHasOnlyAskedOnceKeepsItsGrace(leaderIsReadyAt: Int) {
+        var (census, leases) = (AgentCensus(), AgentLeases())
+        for name in ["refused", "stays"] { leases.note(name, isOwner: true, isFirst: true, .origin, at: self.at(0)) }
+        for second in 0...20 {
+            let now = self.at(second)
+            if second == leaderIsReadyAt { census.begin(with: ["refused", "stays"], at: now) }
+            if second > 0, second % 4 == 0 { leases.note("stays", isOwner: true, isFirst: false, .origin, at: now) }
+            census.note(leases.alive(at: now), newcomers: Set(leases.newcomers), at: "a", now: now)
+        }
+        #expect(census.stranded(at: self.at(20), grace: .seconds(30)) == ["refused"])
     }
 
     @Test func theAgentsOfASilentServerKeepTheirLeasesForAWhileAlsoIfItReturnsWithoutThem() {

@@ -52,7 +52,8 @@ enum WireSamples {
                     rejected: .random(using: &generator), matchIndex: self.index(&generator),
                     hintIndex: self.index(&generator), hintTerm: Term(self.number(&generator)),
                     readPosition: self.number(&generator), sequence: self.number(&generator),
-                    applied: self.index(&generator), quarantined: .random(using: &generator)))
+                    applied: self.index(&generator), quarantined: .random(using: &generator),
+                    replaying: .random(using: &generator)))
         case 5: return .snapshotChunk(self.chunk(term, &generator))
         case 6:
             return .snapshotResponse(

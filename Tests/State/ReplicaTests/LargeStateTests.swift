@@ -27,6 +27,64 @@ struct LargeStateTests {
         #expect(cluster.snapshots.count == 2)
     }
 
+    /// The follower has the leader's log on its disk, and applies one entry in a step.
+    private func restartFollower(of cluster: ReplicaCluster) throws -> NodeID {
+        let leader = try #require(cluster.leader.flatMap { cluster.replicas[$0] })
+        let id = try #require(cluster.ids.first { $0 != leader.id })
+        var (restored, settings) = (RestoredState(), cluster.settings)
+        settings.raft.replayBytes = ByteCount(1)
+        restored.tail = try #require(leader.raft.entries(after: .zero))
+        (restored.hardState, restored.lastIndex) = (HardState(term: leader.raft.term), leader.raft.lastIndex)
+        restored.termRuns = [
+            RestoredState.TermRun(first: LogIndex(1), term: Term(1)),
+            RestoredState.TermRun(first: LogIndex(2), term: leader.raft.term),
+        ]
+        restored.configurations = [(LogIndex(1), leader.raft.configuration)]
+        cluster.replicas[id] = Replica(
+            id: id, settings: settings, restored: restored, registry: Registry(), seed: 1, now: cluster.instant)
+        cluster.run(milliseconds: 500)
+        return id
+    }
+
+    private func filledCluster() -> ReplicaCluster {
+        let cluster = ReplicaCluster(servers: 3)
+        cluster.electLeader()
+        for _ in 0..<1000 { cluster.propose(cluster.put("k", "v")) }
+        cluster.run(milliseconds: 1000)
+        return cluster
+    }
+
+    @Test func aServerThatAppliesItsLogIsShownAsBehindAndAsOld() throws {
+        let cluster = self.filledCluster()
+        let id = try self.restartFollower(of: cluster)
+        func lag() throws -> (entries: UInt64, time: Nanoseconds) {
+            let status = try #require(cluster.leader.flatMap { cluster.replicas[$0] }).status(at: cluster.instant)
+            let progress = try #require(status.progress.first { $0.id == id.rawValue })
+            return (
+                status.lastIndex - progress.matchIndex,
+                cluster.instant.since(try #require(cluster.replicas[id]).raft.caughtUpAt)
+            )
+        }
+        #expect(try lag().entries > 900)
+        #expect(try lag().time == .milliseconds(500))
+        cluster.run(milliseconds: 11_000)
+        #expect(try lag().entries == 0)
+        #expect(try lag().time <= .milliseconds(100))
+    }
+
+    @Test(arguments: [true, false])
+    func aServerThatAppliesItsLogDoesNotSucceedTheLeader(isHandedOver: Bool) throws {
+        let cluster = self.filledCluster()
+        let (leader, id) = (try #require(cluster.leader), try self.restartFollower(of: cluster))
+        if isHandedOver {
+            cluster.step(leader, .transferLeadership(token: cluster.token(), to: nil))
+        } else {
+            cluster.asleep = [leader]
+        }
+        cluster.run(milliseconds: 2500)
+        #expect(cluster.leader == cluster.ids.first { $0 != leader && $0 != id })
+    }
+
     /// The log begins with a session. Each tick applies one entry, and the rest takes longer than the session's lease.
     @Test func theTimeThatALeaderNeedsForItsLogDoesNotCountForLeases() throws {
         var settings = ReplicaSettings()

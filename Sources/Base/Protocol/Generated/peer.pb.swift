@@ -512,6 +512,9 @@ public nonisolated struct PeerAppendResponse: Sendable {
 
   public var quarantined: Bool = false
 
+  /// the sender still applies the log that its start has found; older servers are silent meanwhile
+  public var replaying: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1148,6 +1151,9 @@ public nonisolated struct PeerLeaseReport: Sendable {
 
   /// counts its reports since its start
   public var number: UInt64 = 0
+
+  /// those of the names that have only asked for a first lease
+  public var newcomers: [String] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -2767,7 +2773,7 @@ nonisolated extension PeerAppend: SwiftProtobuf.Message, SwiftProtobuf._MessageI
 
 nonisolated extension PeerAppendResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".AppendResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}rejected\0\u{3}match_index\0\u{3}hint_index\0\u{3}hint_term\0\u{3}read_position\0\u{1}sequence\0\u{1}applied\0\u{1}quarantined\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}rejected\0\u{3}match_index\0\u{3}hint_index\0\u{3}hint_term\0\u{3}read_position\0\u{1}sequence\0\u{1}applied\0\u{1}quarantined\0\u{1}replaying\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2783,6 +2789,7 @@ nonisolated extension PeerAppendResponse: SwiftProtobuf.Message, SwiftProtobuf._
       case 6: try { try decoder.decodeSingularUInt64Field(value: &self.sequence) }()
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.applied) }()
       case 8: try { try decoder.decodeSingularBoolField(value: &self.quarantined) }()
+      case 9: try { try decoder.decodeSingularBoolField(value: &self.replaying) }()
       default: break
       }
     }
@@ -2813,6 +2820,9 @@ nonisolated extension PeerAppendResponse: SwiftProtobuf.Message, SwiftProtobuf._
     if self.quarantined != false {
       try visitor.visitSingularBoolField(value: self.quarantined, fieldNumber: 8)
     }
+    if self.replaying != false {
+      try visitor.visitSingularBoolField(value: self.replaying, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2825,6 +2835,7 @@ nonisolated extension PeerAppendResponse: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.sequence != rhs.sequence {return false}
     if lhs.applied != rhs.applied {return false}
     if lhs.quarantined != rhs.quarantined {return false}
+    if lhs.replaying != rhs.replaying {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4049,7 +4060,7 @@ nonisolated extension PeerSessionRenewed: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension PeerLeaseReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".LeaseReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}node_ids\0\u{1}names\0\u{1}address\0\u{1}number\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}node_ids\0\u{1}names\0\u{1}address\0\u{1}number\0\u{1}newcomers\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4061,6 +4072,7 @@ nonisolated extension PeerLeaseReport: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 2: try { try decoder.decodeRepeatedStringField(value: &self.names) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.address) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.number) }()
+      case 5: try { try decoder.decodeRepeatedStringField(value: &self.newcomers) }()
       default: break
       }
     }
@@ -4079,6 +4091,9 @@ nonisolated extension PeerLeaseReport: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if self.number != 0 {
       try visitor.visitSingularUInt64Field(value: self.number, fieldNumber: 4)
     }
+    if !self.newcomers.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.newcomers, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4087,6 +4102,7 @@ nonisolated extension PeerLeaseReport: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.names != rhs.names {return false}
     if lhs.address != rhs.address {return false}
     if lhs.number != rhs.number {return false}
+    if lhs.newcomers != rhs.newcomers {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

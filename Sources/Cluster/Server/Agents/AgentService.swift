@@ -62,7 +62,9 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
         if !isOwner { response.errorCode = NodeProtocol.unknownNode }
         let leader: NodeID? = self.ports.leader?.member.id
         let refusal: String? = self.ports.withLeases { leases in
-            leases.note(keep.node, isOwner: owner.isEmpty || isOwner, Coordinate(keep.coordinate), at: now)
+            leases.note(
+                keep.node, isOwner: owner.isEmpty || isOwner, isFirst: keep.isFirst, Coordinate(keep.coordinate),
+                at: now)
             if leases.hasOlderServer { response.ack.spreadMs = 0 }
             if leases.isDismissing { return "this server is stopping" }
             if leases.reports.isCutOff(from: leader, in: term, at: now) { return "this server can't call the leader" }
@@ -86,8 +88,8 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
     public func reportLeases(from address: String) -> Member? {
         let now: Instant = self.ports.surroundings.now()
         var request: PeerRequest = PeerRequest()
-        (request.leaseReport.names, request.leaseReport.number) = self.ports.withLeases {
-            ($0.alive(at: now), $0.reportCount)
+        (request.leaseReport.names, request.leaseReport.newcomers, request.leaseReport.number) = self.ports.withLeases {
+            ($0.alive(at: now), $0.newcomers, $0.reportCount)
         }
         request.leaseReport.address = address
         let known: (member: Member, isSelf: Bool)? = self.ports.leader
@@ -136,7 +138,8 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
         response.ack.spreadMs = self.ports.withLeases { $0.hasOlderServer } ? 0 : 1
         let now: Instant = self.ports.surroundings.now()
         let surplus: (target: String, rate: Double)? = self.ports.withLeases { leases in
-            leases.census.note(report.names, at: report.address, number: report.number, now: now)
+            leases.census.note(
+                report.names, newcomers: Set(report.newcomers), at: report.address, number: report.number, now: now)
             return leases.census.surplus(of: report.address, at: now)
         }
         guard let surplus else { return response }

@@ -12,8 +12,12 @@ struct AgentBinder: RepeatedJob {
     let server: Server
     /// The listener's number of greetings when all its agents were bound.
     var checked: UInt64 = 0
+    /// A restore can remove bindings, and so can a recovery, which begins a term. All agents are then checked again.
+    var history: (restore: UInt64, term: Term) = (0, .zero)
 
     mutating func work() async {
+        guard let history = self.server.currentView?.reading({ ($0.restoreIndex, $0.appliedTerm) }) else { return }
+        if history != self.history { (self.history, self.checked) = (history, 0) }
         guard let listener = self.server.life.withLock({ $0.listener }), case let count = listener.greetingCount,
             count != self.checked, let registry = self.server.currentView?.registry, registry.hasDocuments
         else { return }
