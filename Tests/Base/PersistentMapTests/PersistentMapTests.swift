@@ -117,3 +117,135 @@ struct PersistentMapModelTests {
         }
     }
 }
+
+struct PersistentMapTests {
+    @Test func anEmptyMapHasNothing() {
+        var map = PersistentMap<Int, String>()
+        #expect(map.isEmpty)
+        #expect(map.first == nil)
+        #expect(map.last == nil)
+        #expect(map.lowerBound(0) == nil)
+        #expect(map.remove(1) == nil)
+        #expect(map.map(\.key).isEmpty)
+        #expect(map.isWellFormed)
+    }
+
+    @Test(arguments: [1, 32, 33, 64, 1000, 5000])
+    func keysInOrderAndInReverseMakeTheSameMap(count: Int) {
+        var rising = PersistentMap<Int, Int>()
+        var falling = PersistentMap<Int, Int>()
+        for key in 0..<count { rising.set(key, key) }
+        for key in (0..<count).reversed() { falling.set(key, key) }
+        #expect(rising.map(\.key) == Array(0..<count))
+        #expect(falling.map(\.key) == Array(0..<count))
+        #expect(rising.isWellFormed && falling.isWellFormed)
+    }
+
+    @Test func removingEverythingLeavesAnEmptyWellFormedMap() {
+        for order in [0, 1, 2] {
+            var map = PersistentMap<Int, Int>()
+            for key in 0..<3000 { map.set(key, key) }
+            var keys = Array(0..<3000)
+            var random = SeededGenerator(seed: 9)
+            if order == 1 { keys.reverse() }
+            if order == 2 { keys.shuffle(using: &random) }
+            for (step, key) in keys.enumerated() {
+                #expect(map.remove(key) == key)
+                if step % 250 == 0 { #expect(map.isWellFormed) }
+            }
+            #expect(map.isEmpty && map.isWellFormed && map.first == nil)
+        }
+    }
+
+    @Test func aCopyIsUntouchedByLaterChangesAndTheOtherWayRound() {
+        var map = PersistentMap<Int, Int>()
+        for key in 0..<500 { map.set(key, 0) }
+        var copy = map
+        for key in 0..<500 { map.set(key, 1) }
+        for key in 0..<250 { copy.remove(key) }
+        copy.set(1000, 7)
+        #expect(map.count == 500)
+        #expect(map.allSatisfy { $0.value == 1 })
+        #expect(copy.count == 251)
+        #expect(copy.get(300) == 0)
+        #expect(map.get(1000) == nil)
+    }
+
+    @Test func theSubscriptReadsSetsAndRemoves() {
+        var map = PersistentMap<String, Int>()
+        map["a"] = 1
+        map["b"] = 2
+        map["a"] = nil
+        #expect(map["a"] == nil)
+        #expect(map["b"] == 2)
+        #expect(map.count == 1)
+    }
+
+    @Test func anIteratorGoesOnOverTheMapAsItWas() {
+        var map = PersistentMap<Int, Int>()
+        for key in 0..<100 { map.set(key, key) }
+        var seen: [Int] = []
+        for (key, _) in map {
+            seen.append(key)
+            map.remove(99 - key)
+        }
+        #expect(seen == Array(0..<100))
+        #expect(map.isEmpty)
+    }
+}
+
+struct PrefixScanTests {
+    private func map(_ keys: [String]) -> PersistentMap<ByteKey, Int> {
+        var map = PersistentMap<ByteKey, Int>()
+        for (position, key) in keys.enumerated() { map.set(ByteKey(key), position) }
+        return map
+    }
+
+    @Test func aPrefixScanVisitsExactlyTheKeysThatStartWithIt() {
+        let map = self.map(["a", "a/", "a/1", "a/2", "a0", "b", "ab", ""])
+        #expect(map.keys(prefix: ByteKey("a/")).map(\.description) == ["a/", "a/1", "a/2"])
+        #expect(map.keys(prefix: ByteKey("a")).map(\.description) == ["a", "a/", "a/1", "a/2", "a0", "ab"])
+        #expect(map.keys(prefix: ByteKey("")).count == 8)
+        #expect(map.keys(prefix: ByteKey("c")).isEmpty)
+        #expect(map.containsPrefix(ByteKey("a/2")))
+        #expect(!map.containsPrefix(ByteKey("a/3")))
+    }
+
+    @Test func aPrefixOfHighestBytesIsScannedToTheEnd() {
+        var map = PersistentMap<ByteKey, Int>()
+        for last in UInt8.min...UInt8.max { map.set(ByteKey([0xFF, last]), Int(last)) }
+        #expect(map.keys(prefix: ByteKey([0xFF])).count == 256)
+        #expect(map.keys(prefix: ByteKey([0xFF, 0xFF])) == [ByteKey([0xFF, 0xFF])])
+    }
+
+    @Test func runsHoldWhatTheScanOfAPrefixVisits() {
+        var map = PersistentMap<ByteKey, Int>()
+        for number in 0..<3_000 { map.set(ByteKey("\(number)"), number) }
+        for prefix in ["", "0", "1", "12", "123", "1234", "2999", "29990", "9", "x"] {
+            var scanned: [Int] = []
+            map.forEach(prefix: ByteKey(prefix)) { _, value in
+                scanned.append(value)
+                return true
+            }
+            var runs: [Int] = []
+            map.forEachRun(prefix: ByteKey(prefix)) { runs += $0 }
+            #expect(runs == scanned)
+            #expect(scanned.count == (0..<3_000).count { "\($0)".hasPrefix(prefix) })
+        }
+    }
+
+    @Test func canonicallyEqualTextIsTwoKeys() {
+        let map = self.map(["\u{E9}", "e\u{301}"])
+        #expect(map.count == 2)
+    }
+
+    @Test func aScanStopsWhenItsBodySaysSo() {
+        let map = self.map((0..<200).map { "k\($0)" })
+        var seen = 0
+        map.forEach(prefix: ByteKey("k")) { _, _ in
+            seen += 1
+            return seen < 5
+        }
+        #expect(seen == 5)
+    }
+}
