@@ -1,4 +1,4 @@
-# takes: 45 s
+# takes: 60 s
 # needs: envoy, nginx
 """The mesh leaves calls alone: open connections, old and odd clients, and answers that take long."""
 
@@ -7,7 +7,8 @@ import socket
 import threading
 import time
 
-from harness import PRODUCTION, ROOT, Connection, eventually, free_port, request, run, stays
+import doctor
+from harness import PRODUCTION, ROOT, SERAI, Connection, eventually, free_port, request, run, stays
 
 SETTING = PRODUCTION.sized(servers=1, agents=2)
 #: `serai connect envoy` lets Envoy drain a changed listener for 3 s.
@@ -48,6 +49,30 @@ def test_only_a_change_that_forbids_a_caller_closes_connections(mesh):
         mesh.delete("service-intentions", "*")
         eventually(lambda: not is_open(second))
         assert not monitor.call("db").ok and till.reaches("db")
+
+
+def test_an_agent_with_a_slow_disk_is_killed_without_closing_connections(mesh, folder):
+    home = mesh.cluster.agent(2)
+    home.kill()
+    (folder / "sync").write_text("400")
+    slow = [f"LD_PRELOAD={doctor.shim('sync', folder)}", f"SYNC_CONTROL={folder}/sync", "SYNC_ONLY=/proxies"]
+    home.program = ["env", *slow, SERAI]
+    file = home.data / "proxies/mesh-certificates"
+    file.unlink(missing_ok=True)
+    home.start()
+    # The time of this first write must not delay the next ones.
+    eventually(file.exists)
+    db, till = mesh.service("ledger", home), mesh.service("clerk", upstreams=["ledger"])
+    mesh.allow("clerk", "ledger")
+    till.reaches("ledger")
+    with Connection(f"http://127.0.0.1:{till.upstreams['ledger']}", None) as connection:
+        assert connection.ask("/").ok
+        stays(lambda: is_open(connection), seconds=DRAIN)
+        home.kill()
+        home.program = [SERAI]
+        home.start()
+        eventually(lambda: db.id in home.ask("/v1/agent/connect/proxies").text)
+        stays(lambda: is_open(connection), seconds=DRAIN + 2)
 
 
 def test_nginx_and_a_client_that_offers_tls_get_through(mesh, folder):

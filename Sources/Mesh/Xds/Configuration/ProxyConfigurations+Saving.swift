@@ -41,8 +41,9 @@ extension ProxyConfigurations {
         return false
     }
 
-    /// Saves soon after a change, so that little is lost if the process is killed. Saving takes at most a twentieth of
-    /// the time, so many changes are written together.
+    /// Saves soon after a change, so that little is lost if the process is killed. Encoding takes at most a twentieth of
+    /// the time, so many changes are written together. Waits for the disk and for servers don't count: a gate that a kill finds
+    /// unsaved closes the connections of its service.
     func keepSaving() async {
         let shortest = Duration.milliseconds(500)
         var pause = shortest
@@ -50,36 +51,42 @@ extension ProxyConfigurations {
             // Without a server, this takes several attempts.
             while self.isUnsaved {
                 do { try await Task.sleep(for: pause) } catch { return }
-                let began = ContinuousClock.now
-                await self.save(within: .seconds(2))
-                pause = max(shortest, (.now - began) * 20)
+                pause = max(shortest, await self.save(within: .seconds(2)) * 20)
             }
         }
     }
 
     /// Saves what has changed.
     /// - Parameter time: how long to wait for each topic that is not known yet.
-    func save(within time: Nanoseconds) async {
+    /// - Returns: the time that the encoding took.
+    @discardableResult
+    func save(within time: Nanoseconds) async -> Duration {
         // Without servers, nothing is newer than the saved state, and parts of that may still be needed.
-        guard self.isUnsaved, let policy = try? await self.follower(.meshPolicy).state(within: time) else { return }
+        guard self.isUnsaved, let policy = try? await self.follower(.meshPolicy).state(within: time) else {
+            return .zero
+        }
         self.isUnsaved = false
         // `stop` cancels a save that is under way, and must then save by itself.
         defer { if Task.isCancelled { self.isUnsaved = true } }
-        var views = CachedViews()
-        views.keep(policy, of: .meshPolicy)
+        var (views, work): (CachedViews, Duration) = (CachedViews(), .zero)
+        let clock: ContinuousClock = ContinuousClock()
+        work += clock.measure { views.keep(policy, of: .meshPolicy) }
         for name in self.core.catalogNames {
             let state: Registry? = try? await self.follower(.service(named: name)).state(within: time)
-            self.core.keep(state, of: name, in: &views)
+            work += clock.measure { self.core.keep(state, of: name, in: &views) }
         }
         self.obey(self.core.complete(&views))
         do {
-            try await self.world.store.save(try views.bytes)
+            var bytes: [UInt8] = []
+            work += try clock.measure { bytes = try views.bytes }
+            try await self.world.store.save(bytes)
             self.core.stored(views)
         } catch {
-            if Task.isCancelled { return }
+            if Task.isCancelled { return work }
             self.world.logger.warning(
                 "the data for the configuration of proxies could not be saved: it would be missing after a restart without servers",
                 metadata: ["reason": "\(error)"])
         }
+        return work
     }
 }
