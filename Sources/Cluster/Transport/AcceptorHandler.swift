@@ -46,7 +46,6 @@ final class AcceptorHandler: ChannelInboundHandler {
     private var acceptedUntil: NIODeadline = .distantPast
     private var isDraining = false
     private var isSecured = false
-    private var isOfAgent: Bool = false
     private var hasAskedToReconnect = false
     private var joinRequests = 0
     /// The generation of the peer, and the version of the gate that has last accepted it.
@@ -214,7 +213,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         // If this node has connected to itself, the other end detects it by the node id in this greeting.
         self.write(hello: Greeting.hello(own, self.surroundings.local), context)
         let peer = Greeting.remote(hello, identity, connection: self.number)
-        (self.phase, self.isOfAgent) = (.ready(peer), identity.role == .agent)
+        (self.phase, self.liveness.isOfAgent) = (.ready(peer), identity.role == .agent)
         self.reader.limit = self.surroundings.settings.frameBytes.rawValue
         self.deadline?.cancel()
         let accepted = AcceptedPeer(
@@ -253,7 +252,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     /// Checks at intervals whether the peer is alive and still accepted.
     private func watch(_ context: ChannelHandlerContext) {
         // Thousands of timers would keep a server busy. `isAccepted` also runs before requests and answers.
-        let isOneOfMany: Bool = self.isOfAgent && self.surroundings.registry.count > 256
+        let isOneOfMany: Bool = self.liveness.isOfAgent && self.surroundings.registry.count > 256
         let due: NIODeadline = self.liveness.nextCheck(after: isOneOfMany ? 4 : 1)
         self.deadline = context.eventLoop.assumeIsolated().scheduleTask(deadline: due) {
             self.acceptedUntil = .distantPast

@@ -14,7 +14,10 @@ final class Liveness {
     private let settings: TransportSettings
 
     /// Longer writes are split into pieces of this size, so that progress is visible.
-    static let sliceBytes = 256 * 1024
+    private var sliceBytes: Int { self.isOfAgent ? 32_000 : 256 * 1024 }
+    /// True at a server for the connection of an agent. Each piece is then flushed alone, because the TLS handler keeps a
+    /// buffer for its largest flush while the connection lasts. NIOSSL 2.37 ignores its setting for that.
+    var isOfAgent: Bool = false
 
     init(_ settings: TransportSettings) { self.settings = settings }
 
@@ -46,10 +49,11 @@ final class Liveness {
         self.lastWrite = .now()
         var rest = buffer
         let channel = context.channel
-        while rest.readableBytes > Self.sliceBytes, let slice = rest.readSlice(length: Self.sliceBytes) {
+        while rest.readableBytes > self.sliceBytes, let slice = rest.readSlice(length: self.sliceBytes) {
             let written = context.eventLoop.makePromise(of: Void.self)
             written.futureResult.assumeIsolated().whenSuccess { if !channel.isWritable { self.lastSign = .now() } }
             context.write(NIOAny(slice), promise: written)
+            if self.isOfAgent { context.flush() }
         }
         context.writeAndFlush(NIOAny(rest), promise: promise)
     }
