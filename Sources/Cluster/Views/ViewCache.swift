@@ -27,14 +27,15 @@ public actor ViewCache {
         /// The newest version is current as long as this mark is unchanged.
         var mark: [UInt128]
         var newest: Version
-        var older: [Version] = []
+        /// `replaced` is the value of `uses` at that time.
+        var older: [(version: Version, replaced: UInt64)] = []
         var lastUse: UInt64
         /// How many differences were sent in the newest round that had any, and in the one before.
         var sent: (round: UInt64, count: Int, before: Int) = (0, 0, 0)
         /// The topic is busy before this round. That lasts a while, because a server that is slow sends few differences.
         var quietRound: UInt64 = 0
 
-        var rows: Int { self.older.reduce(self.newest.part.rowCount) { $0 + $1.part.rowCount } }
+        var rows: Int { self.older.reduce(self.newest.part.rowCount) { $0 + $1.version.part.rowCount } }
     }
 
     private struct Step: Hashable {
@@ -49,6 +50,8 @@ public actor ViewCache {
     private var differences: SizedCache<Step, [UInt8]?> = SizedCache(limit: 64 << 20)
     /// The value of `uses` at a time. Each topic that an agent follows has been used since then within `idleTime`.
     private var swept: (uses: UInt64, at: Instant) = (0, .start)
+    /// The value of `uses` at the last call of `removeUnused`.
+    private var aged: UInt64 = 0
     private var entries: [ViewTopic: Entry] = [:]
     public private(set) var rows = 0
     private var uses: UInt64 = 0
@@ -93,10 +96,6 @@ public actor ViewCache {
         let mark = registry.mark(of: topic)
         if var entry = self.entries[topic] {
             entry.lastUse = self.uses
-            let isBusy: Bool = self.presentRound < entry.quietRound
-            while !isBusy, entry.older.count > self.settings.versionsMax {
-                self.rows -= entry.older.removeFirst().part.rowCount
-            }
             if entry.newest.part.appliedIndex >= registry.appliedIndex || entry.mark == mark {
                 self.entries[topic] = entry
                 return entry.newest
@@ -107,8 +106,8 @@ public actor ViewCache {
             if digest != entry.newest.digest {
                 // One large topic must not push all others out.
                 let busy: Int = min(self.settings.busyVersionsMax, self.settings.rowsMax / 8 / max(1, part.rowCount))
-                let most: Int = max(isBusy ? busy : 0, self.settings.versionsMax)
-                entry.older.append(entry.newest)
+                let most: Int = max(self.presentRound < entry.quietRound ? busy : 0, self.settings.versionsMax)
+                entry.older.append((entry.newest, self.uses))
                 entry.older.removeFirst(max(0, entry.older.count - most))
             }
             entry.newest = Version(part: part, digest: digest)
@@ -137,7 +136,7 @@ public actor ViewCache {
             if round <= sent.round + 1, sent.count + sent.before >= 64 { self.entries[topic]?.quietRound = round + 40 }
         }
         let entry = self.entries[topic]
-        let known = (entry.map { [$0.newest] } ?? []) + (entry?.older ?? [])
+        let known: [Version] = entry.map { [$0.newest] + $0.older.map(\.version) } ?? []
         let older = digest.isEmpty ? nil : known.first { $0.digest == digest }
         let step: Step = Step(
             topic: topic, digests: [older?.digest ?? [], version.digest], applied: version.part.appliedIndex)
@@ -149,9 +148,16 @@ public actor ViewCache {
         return made
     }
 
-    /// Call it about once a minute. A topic goes 11 to 22 minutes after its last follower.
+    /// Call it about twice a minute. A version goes with the second call after a change, and a topic 11 to 22 minutes after its
+    /// last follower.
     public func removeUnused(at now: Instant) {
         self.differences.removeUnused()
+        for place in self.entries.values.indices {
+            while let first = self.entries.values[place].older.first, first.replaced <= self.aged {
+                self.rows -= self.entries.values[place].older.removeFirst().version.part.rowCount
+            }
+        }
+        self.aged = self.uses
         guard now.since(self.swept.at) >= Self.idleTime else { return }
         self.entries = self.entries.filter { $0.value.lastUse > self.swept.uses }
         self.rows = self.entries.values.reduce(0) { $0 + $1.rows }

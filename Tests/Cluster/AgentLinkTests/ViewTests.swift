@@ -337,8 +337,25 @@ extension PeerResponse {
         }
         #expect(try #require(await source.cache.difference(to: newest, of: self.topic, from: old.digest)).count < 300)
         #expect(await source.cache.pause(of: self.topic, at: .start + .seconds(60)) == nil)
-        _ = await source.cache.version(of: self.topic, in: source.registry)
-        #expect(await source.cache.rows == 5 * 50)
+        for seconds in [60, 90] as [UInt64] { await source.cache.removeUnused(at: .start + .seconds(seconds)) }
+        #expect(await source.cache.rows == 50)
+    }
+
+    @Test func aServerForgetsEarlierVersionsOfATopicThatIsStillFollowed() async throws {
+        let source = Source()
+        for number in 0..<50 { source.put("a/\(number)", String(repeating: "x", count: 100)) }
+        let old = await source.cache.version(of: self.topic, in: source.registry)
+        var (newest, rows) = (old, [Int]())
+        for round in 0..<UInt64(4) {
+            if round < 2 { source.put("a/0", "\(round)") }
+            newest = await source.cache.version(of: self.topic, in: source.registry)
+            await source.cache.removeUnused(at: .start + .seconds(30 * round))
+            rows.append(await source.cache.rows)
+        }
+        #expect(rows == [100, 100, 50, 50])
+        var late = PartialRegistry()
+        try late.apply(try #require(await source.cache.difference(to: newest, of: self.topic, from: old.digest)))
+        #expect(late.digest == newest.digest)
     }
 
     @Test func fromAVersionThatIsKnownOnlyTheDifferenceIsSent() async throws {
