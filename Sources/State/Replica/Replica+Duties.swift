@@ -175,7 +175,7 @@ extension Replica {
         self.promoteJoined(at: now, into: &directives)
     }
 
-    /// Nobody can renew a lease while the leader applies a long log, as after a start. That time does not count.
+    /// A leader restarts all leases after it has applied a long log, because no renewal could reach it meanwhile.
     private mutating func noteCaughtUp(at now: Instant) {
         guard self.duties?.hasCaughtUp == false, let since = self.duties?.since else { return }
         self.duties?.hasCaughtUp = true
