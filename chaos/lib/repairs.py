@@ -6,6 +6,7 @@ import time
 from typing import Any
 
 import faults
+import overload
 
 
 def operate(node: Any, *words: object, seconds: float = 120) -> subprocess.CompletedProcess[str]:
@@ -104,5 +105,5 @@ class ShutOut(faults.Membership):
 
 
 FAULTS: dict[str, type[faults.Fault]] = faults.FAULTS | {
-    "recover": Recover, "rotate-key": RotateKey, "shut-out": ShutOut,
+    "recover": Recover, "rotate-key": RotateKey, "shut-out": ShutOut, "flood": overload.Overload,
 }  # fmt: skip

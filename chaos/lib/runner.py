@@ -20,9 +20,11 @@ import consul
 import doctor
 import drills
 import faults
+import flood
 import health
 import live
 import nodes
+import overload
 import probes
 import production
 import repairs
@@ -137,6 +139,10 @@ class Run:
             self.client_token = production.create_tokens(self.cluster.servers[0])
         self.register_clients()
         self.fill(self.scenario.preload)
+        if self.scenario.has_flood:
+            if not self.cluster.is_ours:
+                raise Invalid("a flood needs access control; Benchmarks/overload floods Consul")
+            self.flood_token = flood.prepare(self.cluster)
 
     def expect_started(self):
         """Ends the run if a node has died before the first fault."""
@@ -220,7 +226,8 @@ class Run:
     @property
     def is_production(self):
         """True for the setting of production.py. In it, the released version gives proxies at client agents no configuration."""
-        return (self.scenario.mesh or self.scenario.views) and self.cluster.is_ours and not self.scenario.previous
+        wanted = self.scenario.mesh or self.scenario.views or self.scenario.has_flood
+        return wanted and self.cluster.is_ours and not self.scenario.previous
 
     def members(self):
         return [node for node in self.cluster.servers if node.name not in self.removed]
@@ -589,6 +596,9 @@ class Run:
         if self.scenario.views:
             self.views = views.Views(self)
             self.guests.insert(0, self.views)
+        bystanders = overload.Bystanders(self) if self.scenario.has_flood else None
+        if bystanders:
+            self.guests.append(bystanders)
         for guest in self.guests:
             guest.start()
         self.phase = "works"
@@ -598,6 +608,8 @@ class Run:
         self.break_things()
         self.phase = "heals"
         self.heal()
+        if bystanders:
+            bystanders.settle()
         self.phase = "works again"
         self.crowd.healed.set()
         healed = time.monotonic()
@@ -697,7 +709,7 @@ def perform(scenario, options, net, here):
     """The history's run and the drills, each with a cluster of its own. Returns the exit status."""
     run = Run(scenario, options, net, here)
     findings, trouble = attempt(run, run.perform) if scenario.faults and options.only != "drills" else ([], None)
-    if not options.consul and options.only != "history":
+    if not options.consul and options.only != "history" and not scenario.has_flood:
         second = Run(scenario, options, net, here, run.folder / "drills")
         _, second_trouble = attempt(second, drills.Drills(second).perform)
         run.drilled, trouble = second.drilled, trouble or second_trouble

@@ -26,7 +26,7 @@
     [config]               # added to the configuration of every server
     [floors]               # minimum numbers for a valid run: operations (per second), elections, snapshots, faults
 
-    [[fault]]              # see faults.py and repairs.py
+    [[fault]]              # see faults.py, repairs.py and overload.py
     kind = "kill"
     target = "leader"
     every = [3, 6]
@@ -78,6 +78,7 @@ class Scenario:
         self.config, self.views = data.get("config", {}), data.get("views", False)
         self.floors = {**FLOORS, **data.get("floors", {})}
         self.faults = data.get("fault", [])
+        self.has_flood = any(fault.get("kind") == "flood" for fault in self.faults)
         self.drills = data.get("drill", [])
         self.has_alerts = any(drill.get("alerts") for drill in self.drills)
         for drill in self.drills:
@@ -85,6 +86,8 @@ class Scenario:
                 raise Mistake(f"{name}: unknown drill {drill.get('kind')!r}; there are: {', '.join(held.HELD)}")
         if self.has_alerts and not (self.mesh and self.envoy):
             raise Mistake(f"{name}: alerts need mesh = true and envoy = true")
+        if self.has_flood and (not self.health or self.access or self.previous):
+            raise Mistake(f"{name}: the fault flood needs health = true, and neither access nor previous")
         if self.mesh and self.agents < 2:
             raise Mistake(f"{name}: mesh needs two agents")
         if (self.mesh or self.views) and self.access:
