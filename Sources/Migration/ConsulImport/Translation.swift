@@ -171,6 +171,10 @@ extension Translation {
         var row: Node = node.markedRow
         // A moved machine has an id of Serai.
         let hasMoved: Bool = node.checks[ConsulNode.key(ConsulNode.leaseCheckID)] != nil
+        // With the mark, any agent could take a node that was registered by hand.
+        if node.gossipCheck == nil, !hasMoved {
+            row.meta = StringMap(row.meta.dictionary.filter { $0.key != NameHolder.markOfAgents })
+        }
         if !keepsID || hasMoved || registry.node(withID: row.id).value != nil { row.id = "" }
         if !self.target.datacenter.isEmpty, row.datacenter != self.target.datacenter {
             if !row.datacenter.isEmpty {

@@ -1,3 +1,4 @@
+import ClusterAPI
 import ConsulImport
 import ConsulRecords
 import JSON
@@ -49,8 +50,7 @@ public struct CatalogPlan: Sendable {
     let serai: Registry
 
     static let leaseCheck: String = ConsulNode.leaseCheckID
-    /// The check that has the status of Consul's `serfHealth` in Serai. Serai would let a check with that name expire.
-    static let gossipCheck: String = "consulSerfHealth"
+    static let gossipCheck: String = NameHolder.gossipCheckID
 
     /// - Parameters:
     ///   - returned: the contested nodes that have been so for a while. Serai's agent is gone there, though its lease lasts.

@@ -226,12 +226,21 @@ private struct Trial {
         #expect(world.rows("db") == before)
     }
 
-    @Test func theNodeOfConsulsAgentWaitsForOneOfSerai() throws {
-        var world = try World()
+    @Test(arguments: ["a backup", "the mirror", "by hand", "by hand after a migration"])
+    func onlyTheNodeOfConsulsAgentWaitsForOneOfSerai(origin: String) throws {
+        var world = try World(level: Registry.copiesLevel)
+        if ["the mirror", "by hand after a migration"].contains(origin) { try world.run { $0.copy.indexFloor = 1000 } }
         var imported = World.registration("a", id: "5f1b2c3d-0000-4000-8000-00000000000a", health: nil)
         imported.register.node.meta = ["consul-network-segment": ""]
+        if ["the mirror", "by hand"].contains(origin) {
+            var check = LogCheck()
+            (check.node, check.id, check.status) = ("a", "consulSerfHealth", "passing")
+            imported.register.checks = [check]
+        }
         try world.write(imported)
-        #expect(try world.join(agent("a", 1), .token(try world.token())) == "")
+        if origin == "a backup" { try world.run { $0.copy.indexFloor = 1000 } }
+        let refusal = try world.join(agent("a", 1), .token(try world.token()))
+        #expect(origin.hasPrefix("by hand") ? refusal.contains("without an agent") : refusal.isEmpty)
     }
 
     @Test func repeatedJoinsGiveWayAlsoWhileTheNodeLives() throws {

@@ -24,10 +24,20 @@ public enum NameHolder: Sendable {
             switch (NodeID(uuid: node.id), health) {
             case (id, _): .asker
             case (.some, let health?): health.status == .critical ? .failedAgent : .livingAgent
-            case (nil, nil) where node.meta[Self.markOfAgents] != nil: .consulAgent
+            case (nil, nil) where Self.hadConsulAgent(node, in: registry): .consulAgent
             default: .byHand
             }
     }
+
+    /// A registration may have copied the mark. So the node must also have come from Consul, which always leaves an offset of
+    /// the indexes. The rows of a backup keep their indexes below it, and the mirror adds a check.
+    private static func hadConsulAgent(_ node: Node, in registry: Registry) -> Bool {
+        guard node.meta[Self.markOfAgents] != nil, registry.indexOffset > 0 else { return false }
+        return node.createIndex <= registry.indexOffset || registry.check(Self.gossipCheckID, onNode: node.name) != nil
+    }
+
+    /// The check that has the status of Consul's `serfHealth` in Serai. Serai would let a check with that name expire.
+    public static let gossipCheckID: String = "consulSerfHealth"
 
     /// Consul gives this key to the metadata of each node that has an agent.
     public static let markOfAgents: String = "consul-network-segment"
