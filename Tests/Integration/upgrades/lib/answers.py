@@ -105,7 +105,9 @@ def aged(answers: Iterable[Kept]) -> Iterator[Kept]:
     """What years leave as it is: the mesh's CA and its certificates are renewed, and deleted keys forgotten."""
     for answer in answers:
         if "/connect/ca/" not in answer["get"]:
-            yield {**answer, "index": 0} if answer["get"].startswith("/v1/kv/gone/") else answer
+            # The index of a chain includes that of the roots.
+            moves = answer["get"].startswith(("/v1/kv/gone/", "/v1/discovery-chain/"))
+            yield {**answer, "index": 0} if moves else answer
 
 
 def restored(answers: Iterable[Kept]) -> Iterator[Kept]:
