@@ -67,6 +67,10 @@ public struct KnownCallers: Sendable {
 
     private let settings: AccessSettings
     var entries: RecentTable<TokenMark, Entry> = RecentTable(limit: 8_192)
+    /// What `allow` or `deny` has given. Any made-up token gets an entry, so these must not push out the others.
+    private var byPolicy: RecentTable<TokenMark, Entry> = RecentTable(limit: 1_024)
+    /// When the last successful renewal of the lease was sent.
+    private var renewed: Instant = .start
     /// Nil unless the down policy extends the rights that are known.
     public internal(set) var stored: StoredCallers?
     var changes: Changes = Changes()
@@ -99,6 +103,7 @@ public struct KnownCallers: Sendable {
         case .renewed(let renewal):
             self.isInLargeCluster = renewal.extraTime > .zero
             self.note(renewal)
+            self.renewed = renewal.sent
         case .newHistory:
             // A server has just answered. Requests that come before `using` must wait for it.
             if self.reach == .away { self.reach = .searching }
@@ -131,7 +136,8 @@ public struct KnownCallers: Sendable {
 
     /// The token's caller, if there is nothing to decide.
     public mutating func known(_ token: TokenMark, at moment: Moment) -> Caller? {
-        guard let entry = self.entries[token], !entry.caller.isExpired(at: moment.wallTime) else { return nil }
+        guard let entry = self.entries[token] ?? self.byPolicy[token], !entry.caller.isExpired(at: moment.wallTime)
+        else { return nil }
         if entry.good.epoch == self.epoch, moment.now < entry.good.until { return entry.caller }
         return moment.now < self.renew(entry, of: token) ? entry.caller : nil
     }
@@ -199,8 +205,10 @@ public struct KnownCallers: Sendable {
         var entry: Entry = Entry(
             caller: .nobody, extendsUntil: .start, good: (moment.now + Self.pauseAfterLoss, self.epoch))
         switch self.settings.downPolicy {
-        case .deny: break
-        case .allow: entry.caller = Self.unrestricted
+        case .deny, .allow:
+            if self.settings.downPolicy == .allow { entry.caller = Self.unrestricted }
+            self.entries[token] = nil
+            self.byPolicy[token] = entry
         case .extendCache, .asyncCache:
             if let known = self.entries[token] {
                 guard moment.now < known.extendsUntil, !known.caller.isExpired(at: moment.wallTime) else { return nil }
@@ -213,8 +221,8 @@ public struct KnownCallers: Sendable {
                 )
             }
             entry.good.until = min(entry.good.until, entry.extendsUntil)
+            self.entries[token] = entry
         }
-        self.entries[token] = entry
         return entry.caller
     }
 
@@ -254,7 +262,7 @@ public struct KnownCallers: Sendable {
     ) throws(CallerFailure) -> Caller {
         switch self.learn(question, answer, at: moment) {
         case .success(let caller): return caller
-        case .failure(.unreachable(let error)):
+        case .failure(.unreachable(let error)) where self.isOutage(error, after: question):
             guard let caller = self.withoutServers(question.token, question.hash, at: moment) else {
                 throw .unreachable(error)
             }
@@ -293,12 +301,22 @@ public struct KnownCallers: Sendable {
         where kind == .denied || text == AccessRefusal.tooManyUnknownTokens.text:
             result = .failure(.refused(AccessRefusal(text)))
         case .failure(let error):
-            self.loss = (moment.now, error)
+            if self.isOutage(error, after: question) { self.loss = (moment.now, error) }
             return .failure(.unreachable(error))
         }
         self.loss = nil
+        self.byPolicy[question.token] = nil
         self.keep(try? result.get(), for: question)
         return result
+    }
+
+    /// Any caller can make a server busy, so that must not bring the down policy into force. If the server is only slow, or
+    /// may be stopping, known rights can go on. But nobody gets or loses all rights for it.
+    private func isOutage(_ error: ClusterError, after question: Question) -> Bool {
+        if case .overloaded = error { return false }
+        if error.answer.kind == .tooMany { return false }
+        if self.settings.downPolicy.extends || self.reach != .server { return true }
+        return error.answer.kind != .unavailable && self.renewed <= question.asked.now
     }
 
     /// An answer is kept only if it is surely the newest. It is not if rights have changed since the question, or if another

@@ -433,3 +433,34 @@ private let silence: Result<Caller, ClusterError> = .failure(.noServers)
         #expect(agent.use("secret") == "waits")
     }
 }
+
+struct BusyServerTests {
+    @Test(
+        arguments: [AccessSettings.DownPolicy.allow, .deny, .extendCache, .asyncCache],
+        [ClusterError.overloaded(leaderOnly: false), .overloaded(leaderOnly: true), .refused(.tooMany, "busy")])
+    func aBusyServerIsNoOutage(policy: AccessSettings.DownPolicy, error: ClusterError) throws {
+        let agent = Agent(policy)
+        try agent.learn("revoked")
+        agent.hear(change: 7)
+        for secret in ["made up", "revoked"] {
+            #expect(agent.answer(try agent.ask(secret), .failure(error)) == nil)
+            #expect(agent.use(secret) == "waits")
+        }
+    }
+
+    @Test(arguments: [false, true]) func aSlowServerThatRenewsTheLeaseOpensNothing(renews: Bool) throws {
+        let agent = Agent(.allow)
+        let question = try agent.ask()
+        if renews { agent.live(4) } else { agent.pass(4) }
+        agent.answer(question, .failure(.outcomeUnknown("no answer")))
+        #expect(agent.use() == (renews ? "waits" : "all"))
+    }
+
+    @Test func madeUpTokensPushOutNoKnownOneInAnOutage() throws {
+        let agent = Agent(.deny)
+        try agent.learn()
+        agent.take(.away)
+        #expect((0..<9_000).allSatisfy { agent.use("made up \($0)") == "nothing" })
+        #expect(agent.use() == "old")
+    }
+}
