@@ -78,6 +78,14 @@ public struct AccessQuestion: Sendable, Hashable {
         .init(.write, resource, .named(ByteKey(name)))
     }
 
+    /// The name or the prefix. Nil if the scope has none.
+    public var name: ByteKey? {
+        switch self.scope {
+        case .named(let name), .beneath(let name): name
+        case .single, .any, .all: nil
+        }
+    }
+
     /// `'service:read' on "web"`, as Consul's refusals say it.
     public var text: String {
         let right = "'\(self.resource.name):\(self.action.name)'"

@@ -39,6 +39,18 @@ public struct AuditEvent: Sendable, Hashable {
         self.resource = resource
     }
 
+    /// The event without the bytes that no line has room for. Queues and tables keep this form.
+    var shortened: AuditEvent {
+        func cut(_ text: String) -> String {
+            if text.utf8.count <= AuditChain.lineMax { return text }
+            return String(decoding: text.utf8.prefix(AuditChain.lineMax), as: UTF8.self)
+        }
+        var event: AuditEvent = self
+        (event.action, event.resource) = (cut(self.action), cut(self.resource))
+        (event.method, event.address) = (cut(self.method), cut(self.address))
+        return event
+    }
+
     /// True if one line may stand for several equal events.
     var isCountable: Bool { self.outcome == .refused || self.isRoutine }
 }

@@ -12,8 +12,12 @@ public struct AuditRepeats: Sendable {
     public static let period = Nanoseconds.seconds(60)
     /// When so many different ones came within a minute, further ones are counted by interface and outcome alone.
     public static let entriesMax = 1_024
+    /// A flood must not hide the events of others. So each sender can have this many, until there are twice `entriesMax`.
+    private static let reserve: Int = 16
 
     private var entries: [AuditEvent: Entry] = [:]
+    /// The number of entries of each sender.
+    private var shares: [[String]: Int] = [:]
 
     public init() {}
 
@@ -23,10 +27,10 @@ public struct AuditRepeats: Sendable {
     /// - Parameter time: nanoseconds since 1970.
     /// - Returns: true if the event needs a line of its own. False if it was counted.
     public mutating func isNews(_ event: AuditEvent, at now: Instant, time: UInt64) -> Bool {
-        var key = event
+        var key = event.shortened
         key.index = 0
         let isKnown = self.entries[key] != nil
-        if !isKnown, self.entries.count >= Self.entriesMax { key = event.summary }
+        if !isKnown, !self.hasRoom(for: key) { key = event.summary }
         if var entry = self.entries[key] {
             if entry.count == 0 { entry.first = time }
             entry.count += 1
@@ -35,8 +39,14 @@ public struct AuditRepeats: Sendable {
         }
         let end = now + Self.period
         self.entries[key] = Entry(end: end)
+        self.shares[key.sender, default: 0] += 1
         self.next = min(self.next ?? end, end)
         return true
+    }
+
+    private func hasRoom(for event: AuditEvent) -> Bool {
+        if self.entries.count < Self.entriesMax { return true }
+        return self.entries.count < 2 * Self.entriesMax && self.shares[event.sender, default: 0] < Self.reserve
     }
 
     /// Returns the lines for what was counted in periods that have ended, in a stable order.
@@ -47,6 +57,7 @@ public struct AuditRepeats: Sendable {
         for (key, entry) in self.entries where isLast || entry.end <= now {
             if entry.count == 0 {
                 self.entries[key] = nil
+                self.shares[key.sender] = self.shares[key.sender].flatMap { $0 > 1 ? $0 - 1 : nil }
                 continue
             }
             let record = AuditRecord.request(key, count: entry.count, since: entry.first)
@@ -60,6 +71,8 @@ public struct AuditRepeats: Sendable {
 }
 
 extension AuditEvent {
+    fileprivate var sender: [String] { [self.accessor, self.address, self.agent] }
+
     /// Stands for all events that are too different to be counted one by one.
     fileprivate var summary: AuditEvent { AuditEvent(self.interface, self.outcome, action: "others") }
 }

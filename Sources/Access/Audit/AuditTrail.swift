@@ -66,12 +66,13 @@ public final class AuditTrail: Sendable {
     public func write(_ event: AuditEvent, isAdmitted: Bool = false, done: Completion? = nil) {
         let time = SystemClock.wallTime()
         // While the disk is full, the rest of its room belongs to changes that were admitted before.
-        guard isAdmitted || self.state.obstacle == nil && self.state.reservePlace() else {
+        guard isAdmitted || self.state.obstacle == nil && self.state.reservePlace(isRefusal: event.outcome == .refused)
+        else {
             self.state.miss(at: time)
             done?(false)
             return
         }
-        if self.waiting.post(Item(event: event, time: time, done: done), always: true) { return }
+        if self.waiting.post(Item(event: event.shortened, time: time, done: done), always: true) { return }
         self.state.givePlace()
         done?(false)
     }
@@ -97,8 +98,10 @@ private final class AuditState: Sendable {
 
     init(placesMax: Int) { self.placesMax = placesMax }
 
-    func reservePlace() -> Bool {
-        if self.places.wrappingAdd(1, ordering: .relaxed).oldValue < self.placesMax { return true }
+    /// Anybody can cause refusals, so they leave a quarter of the places to changes.
+    func reservePlace(isRefusal: Bool = false) -> Bool {
+        let most: Int = isRefusal ? self.placesMax / 4 * 3 : self.placesMax
+        if self.places.wrappingAdd(1, ordering: .relaxed).oldValue < most { return true }
         self.givePlace()
         return false
     }

@@ -99,6 +99,18 @@ import Units
         #expect(day.rows(since: 0).rows.map(\.accessor) == ["new"] && day.rows(since: 0).lost == 0)
     }
 
+    @Test("A long name is kept as a prefix, also from a report or a file")
+    func longNames() {
+        let long = String(repeating: "€", count: 20_000)
+        let prefix = AccessQuestion.Scope.beneath(ByteKey(String(long.prefix(85))))
+        #expect(self.use(long).question.scope == prefix)
+        var row = AccessUseRow(self.use("k"), count: 1, last: Self.start)
+        (row.match, row.name) = ("prefix", long)
+        #expect(row.use?.question.scope == prefix)
+        row.accessor = long
+        #expect(row.use == nil)
+    }
+
     @Test("A stored record is the same after it was read")
     func stored() throws {
         var day = AccessDay()

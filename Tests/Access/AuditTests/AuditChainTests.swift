@@ -149,6 +149,18 @@ import Units
         #expect(repeats.next == nil)
     }
 
+    @Test func aFloodKeepsNoLongNamesAndHidesNoOtherSender() {
+        var repeats = AuditRepeats()
+        let long = String(repeating: "x", count: 60_000)
+        let news = ["a", "b"].map { repeats.isNews(Self.event(long + $0, .refused), at: .start, time: 1) }
+        #expect(news == [true, false])
+        for number in 0..<3_000 { _ = repeats.isNews(Self.event("k\(number)", .refused), at: .start, time: 1) }
+        var other = Self.event("secret", .refused)
+        other.address = "192.0.2.77"
+        let isNews = repeats.isNews(other, at: .start, time: 1)
+        #expect(isNews)
+    }
+
     @Test func refusalsOfManyKindsCantFillTheFileEither() {
         var repeats = AuditRepeats()
         let news = (0..<9_000).filter { repeats.isNews(Self.event("k\($0)", .refused), at: Instant.start, time: 1) }

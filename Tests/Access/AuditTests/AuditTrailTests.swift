@@ -126,6 +126,18 @@ import Units
         #expect(self.folder.bytes(other.path) == Array("hello\n".utf8))
     }
 
+    @Test func refusalsLeaveTheLastPlacesToChanges() throws {
+        var settings = self.folder.settings
+        settings.isEnforced = true
+        let trail = try self.trail(settings)
+        for _ in 0..<768 { try trail.admit() }
+        let dropped = Atomic(false)
+        trail.write(AuditEvent(.http, .refused, action: "GET")) { dropped.store(!$0, ordering: .relaxed) }
+        for _ in 0..<256 { try trail.admit() }
+        trail.close()
+        #expect(dropped.load(ordering: .relaxed) == true)
+    }
+
     @Test func inEnforcedModeAChangeHasItsPlaceOrIsRefused() throws {
         var settings = self.folder.settings
         settings.isEnforced = true

@@ -33,10 +33,18 @@ public struct AccessUse: Sendable, Hashable {
     /// True if many names were used. The question then names their common folder.
     public var isJoined: Bool
 
+    /// The most bytes of a name. With it, each limit on the number of uses limits their bytes, too.
+    public static let longestName: Int = 256
+
+    /// A longer name than `longestName` becomes the prefix that it begins with.
     public init(_ user: AccessUser, _ question: AccessQuestion, isJoined: Bool = false) {
         self.user = user
         self.question = question
         self.isJoined = isJoined
+        guard let name = question.name, name.count > Self.longestName else { return }
+        // Reports have names as text, so the cut must not split a character.
+        let end: Int? = (Self.longestName - 3...Self.longestName).last { !UTF8.isContinuation(name.bytes[$0]) }
+        self.question.scope = .beneath(ByteKey(Array(name.bytes.prefix(end ?? Self.longestName))))
     }
 }
 
@@ -87,8 +95,10 @@ public struct AccessUseRow: Sendable, Codable, Equatable {
         self.last = last
     }
 
-    /// Nil if a newer version has written something that this one does not know.
+    /// Nil if a newer version has written something that this one does not know, or if no user has such long names.
     public var use: AccessUse? {
+        let names: [String?] = [self.accessor, self.node, self.address]
+        if names.contains(where: { ($0 ?? "").utf8.count > AccessUse.longestName }) { return nil }
         guard let resource = AccessResource(name: self.resource), let action = AccessAction(name: self.access),
             let interface = AccessUser.Interface(rawValue: self.way ?? "http")
         else { return nil }

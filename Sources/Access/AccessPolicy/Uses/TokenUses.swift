@@ -56,7 +56,9 @@ public struct TokenUses: Sendable, Equatable, Codable {
 
     /// - Parameter time: now, in seconds since 1970.
     public mutating func join(_ other: TokenUses, at time: UInt64) {
-        for (accessor, hour) in other.hours { _ = self.note(accessor, hour: hour) }
+        for (accessor, hour) in other.hours where accessor.utf8.count <= AccessUse.longestName {
+            _ = self.note(accessor, hour: hour)
+        }
         self.since = min(self.since, other.since)
         if other.isFull { self.noteLoss(at: min(other.lastLoss ?? time, time)) }
     }

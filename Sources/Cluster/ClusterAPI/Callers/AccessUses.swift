@@ -39,6 +39,12 @@ public final class AccessUses: Sendable {
         }
         mark.mix(question)
         if self.table.withLock({ $0.count(mark) }) { return }
+        // Filtered reads succeed without a permission, and with any name. They must not fill the record.
+        if question.action == .read, let name = question.name, !caller.permits(question),
+            !caller.permits(AccessQuestion(.read, question.resource, .named(name)))
+        {
+            return
+        }
         let use = AccessUse(caller.user(interface, node: node ?? self.node, address: address), question)
         self.table.withLock { $0.add(mark, use) }
     }
