@@ -98,6 +98,10 @@ public struct KnownViews: Sendable {
     /// - Parameter canWait: false if the caller needs an answer now.
     public mutating func look(at topic: ViewTopic, canWait: Bool, at now: Instant) -> Finding {
         guard let place = self.views.index(forKey: topic) else {
+            // No server would send it. So the limit on the number of views limits the bytes of their names, too.
+            guard ViewTopic(kind: topic.kind, key: topic.key) != nil else {
+                return .failed(.refused(.invalid, "the name is too long for a view"))
+            }
             self.views[topic] = View(number: self.nextNumber(), asked: topic, lastUse: now)
             self.ask(about: topic, at: now)
             self.makeRoom()
@@ -291,9 +295,9 @@ public struct KnownViews: Sendable {
         return self.lastNumber
     }
 
-    /// Removes the least recently used views until the rest is within the limits. If there are too many, those of names that
-    /// don't exist go first, because anybody can ask for any number of them. The most recently used view stays, whatever its
-    /// size. Otherwise each use would request it again.
+    /// Removes the least recently used views until the rest is within the limits. If there are too many, the order differs,
+    /// because anybody can ask for any number of names: first those without rows, then the long idle, then the newest. The
+    /// most recently used view stays, whatever its size. Otherwise each use would request it again.
     private mutating func makeRoom() {
         var bytes: Int = self.size.bytes
         var (bytesMax, viewsMax): (Int, Int) = (self.settings.bytesMax.rawValue, self.settings.viewsMax)
@@ -306,8 +310,17 @@ public struct KnownViews: Sendable {
             $0.rank < $1.rank
         }
         let older: [ViewTopic] = byUse.dropLast().map(\.topic)
-        let unknown: [ViewTopic] = areTooMany ? older.filter(self.isWorthless) : []
-        for topic in unknown + older where !fits() && self.views[topic] != nil {
+        var first: [ViewTopic] = []
+        if areTooMany, let now = byUse.last?.rank.0 {
+            let idle = Nanoseconds(self.settings.idleTime.rawValue / 2)
+            let newest: [ViewTopic] = byUse.dropLast().sorted { $0.rank.1 > $1.rank.1 }.map(\.topic)
+            first = older.filter(self.isWorthless)
+            // Readers wait for these, so some of them stay.
+            first += older.filter { self.views[$0]?.shown == nil }.dropLast(viewsMax / 8)
+            first += byUse.filter { now.since($0.rank.0) > idle }.map(\.topic)
+            first += newest.filter { self.views[$0]?.shown != nil }
+        }
+        for topic in first + older where !fits() && self.views[topic] != nil {
             bytes -= self.views[topic]?.rows.bytes ?? 0
             self.remove(topic)
         }
@@ -316,10 +329,10 @@ public struct KnownViews: Sendable {
     /// True if the view names nothing, or if it has no rows and none are under way.
     private func isWorthless(_ topic: ViewTopic) -> Bool {
         guard let view = self.views[topic], view.shown == nil else { return self.namesNothing(topic) }
-        return !self.hasServer || view.failures > 0
+        return !self.hasServer || view.failures > 0 || view.refusal != nil
     }
 
-    /// True if a server has said that the topic's service or node does not exist.
+    /// True if a server has said that the topic's service, node or folder does not exist.
     func namesNothing(_ topic: ViewTopic) -> Bool {
         guard let view = self.views[topic], view.shown != nil else { return false }
         return switch topic {
@@ -327,7 +340,8 @@ public struct KnownViews: Sendable {
         case .meshService(let name):
             view.rows.registry.health(ofMeshService: name.description).value.isEmpty
                 && !view.rows.registry.hasTerminatingGateway(naming: name.description)
-        case .nodes, .services, .checks, .keys, .documents, .meshNames: false
+        case .keys: view.rows.registry.kvCount == 0
+        case .nodes, .services, .checks, .documents, .meshNames: false
         }
     }
 

@@ -192,6 +192,32 @@ private final class Agent {
         for topic in real + [unknown("none-100")] { #expect(agent.found(topic) != nil, "\(topic)") }
     }
 
+    @Test(arguments: ["refused", "empty", "unanswered", "rows"])
+    func manyNewViewsPushOutNoEarlierOnes(outcome: String) throws {
+        var settings = ViewSettings()
+        settings.viewsMax = 16
+        let agent = try Agent(settings)
+        try agent.putKey("app/a")
+        let real: [ViewTopic] = [.service(named: "web"), .keys(ByteKey("app/"))]
+        for topic in real { try agent.follow(topic) }
+        for topic in (1...100).map({ ViewTopic.keys(ByteKey("none-\($0)/")) }) {
+            agent.pass(1)
+            #expect(agent.look(topic) == "pending")
+            if outcome == "refused" { try agent.answer(topic, with: .success(.failure(.denied, "no"))) }
+            if outcome == "rows" { try agent.putKey(String(decoding: topic.key, as: UTF8.self)) }
+            if ["empty", "rows"].contains(outcome) { try agent.answer(topic) }
+        }
+        for topic in real { #expect(agent.found(topic) != nil, "\(topic)") }
+    }
+
+    @Test func aNameThatNoServerFollowsIsNotKept() {
+        let name = ByteKey(String(repeating: "x", count: 4097))
+        for topic in [ViewTopic.service(name), .node(name), .meshService(name), .keys(name)] {
+            #expect(self.agent.look(topic) == "failed")
+        }
+        #expect(self.agent.views.size.views == 1)
+    }
+
     @Test func inAnOutageNewNamesPushOutNoViewsWithRows() throws {
         var settings = ViewSettings()
         settings.viewsMax = 16

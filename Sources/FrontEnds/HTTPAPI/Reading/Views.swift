@@ -1,3 +1,4 @@
+import AccessPolicy
 import ClusterAPI
 import Registry
 import Units
@@ -27,8 +28,9 @@ extension ViewTopic {
     }
 
     /// Only for lists. Single keys are always read from a server. Otherwise consecutive reads of several keys could go
-    /// back in time.
+    /// back in time. With access control, servers give keys to no agent.
     static func keys(_ request: APIRequest) -> ViewTopic? {
+        guard request.caller.isUnlimited else { return nil }
         guard request.query.has("recurse") || request.query.has("keys"), request.cleanKey == nil else { return nil }
         return .keys(ByteKey(Array(request.rest)))
     }
