@@ -68,13 +68,25 @@ public struct StatsdLines: Sendable {
             case .counter: "\(Self.text(count))|c"
             // One line with the mean stands for all measurements.
             case .sample:
-                "\(Self.text((metric.times.sum - earlier.sum) / count))|ms" + (count > 1 ? "|@\(1 / count)" : "")
+                "\(Self.text((metric.times.sum - earlier.sum) / count))|ms"
+                    + (count > 1 ? "|@\(Self.text(1 / count))" : "")
             }
         let name: String = Self.safe(parts.filter { !$0.isEmpty }.joined(separator: "."), but: "|,:@#")
-        return "\(name):\(value)" + (tags.isEmpty ? "" : "|#" + tags.joined(separator: ",")) + "\n"
+        // statsd takes a gauge with a sign for a change. Both lines travel in one datagram.
+        let reset: String = self.dialect == .statsd && metric.kind == .gauge && metric.value < 0 ? "\(name):0|g\n" : ""
+        return "\(reset)\(name):\(value)" + (tags.isEmpty ? "" : "|#" + tags.joined(separator: ",")) + "\n"
     }
 
-    private static func text(_ value: Double) -> String { Int64(exactly: value).map { "\($0)" } ?? "\(value)" }
+    /// The number without an exponent. statsd would read the rate `4e-05` as 4.
+    private static func text(_ value: Double) -> String {
+        if let whole = Int64(exactly: value) { return "\(whole)" }
+        let parts: [Substring] = "\(value.magnitude)".split(separator: "e")
+        guard parts.count == 2, let exponent = Int(parts[1]) else { return "\(value)" }
+        let (sign, digits): (String, String) = (value < 0 ? "-" : "", String(parts[0]).filter { $0 != "." })
+        let zeros: Int = exponent < 0 ? -exponent - 1 : exponent + 1 - digits.count
+        let padding = String(repeating: "0", count: max(0, zeros))
+        return exponent < 0 ? "\(sign)0.\(padding)\(digits)" : "\(sign)\(digits)\(padding)"
+    }
 
     /// Labels have the names of services and nodes, which must not end a field or a line.
     private static func safe(_ text: String, but marks: String) -> String {

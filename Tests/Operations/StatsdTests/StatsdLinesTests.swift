@@ -27,6 +27,21 @@ struct StatsdLinesTests {
         #expect(sent == [["consul.kvs.apply:10|ms\n"], ["consul.kvs.apply:2|ms|@0.5\n"]])
     }
 
+    @Test func noNumberHasAnExponent() {
+        var lines = StatsdLines(StatsdSettings(), .dogstatsd, hostName: "h")
+        let times = TimeSamples()
+        for _ in 0..<25_000 { times.add(.milliseconds(2), at: .start) }
+        #expect(lines.packets([Metric(name: "t", times.summary)]) == ["t:2|ms|@0.00004\n"])
+        for (value, text) in [(-1.25e-7, "-0.000000125"), (1.5e20, "150000000000000000000"), (0.5, "0.5")] {
+            #expect(lines.packets([Metric(kind: .gauge, name: "g", value: value)]) == ["g:\(text)|g\n"])
+        }
+    }
+
+    @Test func aNegativeGaugeIsNoDecrease() {
+        var lines = StatsdLines(StatsdSettings(), .statsd, hostName: "h")
+        #expect(lines.packets([Metric(kind: .gauge, name: "g", value: -5)]) == ["g.h:0|g\ng.h:-5|g\n"])
+    }
+
     @Test func aLabelEndsNoFieldAndNoLine() {
         var settings = StatsdSettings()
         settings.tags = ["env:test"]
