@@ -6,19 +6,27 @@ import WebClient
 struct PassingFailure: Error {
     let failure: AWSError
     var attempts: Int = 5
+    /// The pause that the response has asked for, in seconds.
+    var retryAfter: UInt64 = 0
 
-    private static let statuses: Set<Int> = [429, 500, 502, 503, 504]
+    private static let statuses: Set<Int> = [408, 429, 500, 502, 503, 504]
     /// These come with the status 400, or in the middle of an answer with 200.
-    private static let codes: Set<String> = [
-        "RequestTimeout", "InternalError", "SlowDown", "Throttling", "ThrottlingException", "RequestLimitExceeded",
+    private static let codes: Set<String> = ["RequestTimeout", "InternalError"]
+    private static let throttlingCodes: Set<String> = [
+        "SlowDown", "Throttling", "ThrottlingException", "RequestLimitExceeded",
     ]
+    /// The most seconds of all pauses together.
+    private static let longestWait: UInt64 = 120
 
     /// - Parameter code: the `Code` in the body of the answer.
-    static func marking(_ failure: AWSError, status: Int, code: String?) -> any Error {
+    static func marking(_ failure: AWSError, status: Int, code: String?, retryAfter: String? = nil) -> any Error {
         var failure: AWSError = failure
         failure.code = code
-        return self.statuses.contains(status) || self.codes.contains(code ?? "")
-            ? PassingFailure(failure: failure) : failure
+        let isThrottled: Bool = status == 429 || self.throttlingCodes.contains(code ?? "")
+        guard isThrottled || self.statuses.contains(status) || self.codes.contains(code ?? "") else { return failure }
+        guard isThrottled || retryAfter != nil else { return PassingFailure(failure: failure) }
+        return PassingFailure(
+            failure: failure, attempts: 9, retryAfter: min(UInt64(retryAfter ?? "") ?? 0, self.longestWait))
     }
 
     /// A timeout is repeated only once, because it has taken long already.
@@ -34,15 +42,20 @@ struct PassingFailure: Error {
         }
     }
 
-    /// Runs `body` again after each passing failure. The random pauses double, and take 1.5 to 3 s in all.
+    /// Runs `body` again after each passing failure. The random pauses double. They take 1.5 to 3 s for five attempts,
+    /// and 26 to 51 s for nine.
     static func repeating<Value>(_ body: () async throws -> Value) async throws -> Value {
         var attempt: Int = 1
+        var left: UInt64 = Nanoseconds.seconds(self.longestWait).rawValue
         while true {
             do { return try await body() } catch let passing as PassingFailure {
-                guard attempt < passing.attempts else { throw passing.failure }
+                let shortest: UInt64 = Nanoseconds.milliseconds(50).rawValue << attempt
+                let own: UInt64 = .random(in: shortest...2 * shortest)
+                let pause: UInt64 = max(own, Nanoseconds.seconds(passing.retryAfter).rawValue)
+                guard attempt < passing.attempts, pause <= left else { throw passing.failure }
+                left -= pause
+                try await Task.sleep(nanoseconds: pause)
             }
-            let shortest: UInt64 = Nanoseconds.milliseconds(50).rawValue << attempt
-            try await Task.sleep(nanoseconds: .random(in: shortest...2 * shortest))
             attempt += 1
         }
     }

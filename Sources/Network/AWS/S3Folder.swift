@@ -77,7 +77,7 @@ public struct S3Folder: Sendable {
         throw self.failure(action, "the list has more than \(Self.pagesMax) pages")
     }
 
-    /// A download that is cut off goes on where it was.
+    /// A download that is cut off or falls silent goes on where it was.
     /// - Parameter bytes: how large the object may be. The time limit depends on it.
     public func read(_ name: String, upTo bytes: Int) async throws -> Pieces {
         var request = self.request("GET", name)
@@ -85,6 +85,8 @@ public struct S3Folder: Sendable {
         request.timeout = Self.timeLimit(for: bytes)
         let first: WebResponse = try await self.send("GetObject", request)
         let download: Download = Download(first.body)
+        // A store that sends a few bytes each time must not hold the job forever.
+        let end: NIODeadline = .now() + Self.timeLimit(for: bytes) * Self.restartsMax
         return { [request, tag = first.headers.first(name: "ETag")] in
             while true {
                 do {
@@ -92,7 +94,9 @@ public struct S3Folder: Sendable {
                     if download.count > bytes { throw WebError.tooLong(bytes) }
                     return piece
                 } catch let error as WebError {
-                    guard PassingFailure.isPassing(error), let tag, download.restarts < Self.restartsMax else {
+                    guard PassingFailure.isPassing(error), let tag, download.restarts < Self.restartsMax,
+                        NIODeadline.now() < end
+                    else {
                         throw self.failure("GetObject", error)
                     }
                     download.restart(with: try await self.rest(of: request, after: download.count, tag: tag))
@@ -236,7 +240,7 @@ public struct S3Folder: Sendable {
         }
         throw PassingFailure.marking(
             self.failure(action, words.joined(separator: ": ")), status: response.status.code,
-            code: AWSSession.complaint(body).first)
+            code: AWSSession.complaint(body).first, retryAfter: response.headers.first(name: "Retry-After"))
     }
 
     /// S3 may report an error with the status 200, if it has begun to answer before.
@@ -279,16 +283,28 @@ public struct S3Folder: Sendable {
 /// Unchecked: one task reads the pieces, one after another.
 private final class Download: @unchecked Sendable {
     private var pieces: WebBody.AsyncIterator
+    /// The restarts since the last byte.
     private(set) var restarts: Int = 0
     /// The bytes so far.
     private(set) var count = 0
+
+    private static let longestSilence: Nanoseconds = .seconds(20)
 
     init(_ body: WebBody) { self.pieces = body.makeAsyncIterator() }
 
     func restart(with rest: WebBody) { (self.pieces, self.restarts) = (rest.makeAsyncIterator(), self.restarts + 1) }
 
     func next() async throws -> ByteBuffer? {
-        let piece = try await self.pieces.next()
+        let piece: ByteBuffer? = try await withThrowingTaskGroup(of: ByteBuffer?.self) { group in
+            group.addTask { try await self.pieces.next() }
+            group.addTask {
+                try await Task.sleep(nanoseconds: Download.longestSilence.rawValue)
+                throw WebError.timedOut
+            }
+            defer { group.cancelAll() }
+            return try await group.next() ?? nil
+        }
+        if let piece, piece.readableBytes > 0 { self.restarts = 0 }
         self.count += piece?.readableBytes ?? 0
         return piece
     }

@@ -1,4 +1,4 @@
-# takes: 80 s
+# takes: 110 s
 # needs: moto 5.2.5, flask 3.1.3, flask-cors 6.0.5
 """Backups into S3, against moto on loopback. moto checks the signatures, and the rights that the guide names.
 
@@ -85,6 +85,9 @@ class Relay(http.server.BaseHTTPRequestHandler):
         elif fault == "stumbles" and (turn := next(self.server.turns)) % 2 == 0:
             code, name = [(500, "InternalError"), (503, "SlowDown"), (400, "RequestTimeout")][turn // 2 % 3]
             answer = f"<Error><Code>{name}</Code></Error>".encode()
+        elif fault == "struggles" and (turn := next(self.server.turns)) < 6:
+            code, headers = (503, {"Retry-After": "1"}) if turn else (408, {})
+            answer = b"<Error><Code>SlowDown</Code></Error>" if turn else b""
         elif fault in ("keeps", "damages") and self.command == "DELETE":
             code = 503
         elif not (fault == "forgets" and self.command == "PUT"):
@@ -109,7 +112,9 @@ class Relay(http.server.BaseHTTPRequestHandler):
         if fault == "cuts" and self.command == "GET" and is_object:
             self.server.ranges.append(self.headers["Range"])
             answer = answer[:400_000]
-        self.wfile.write(answer)
+        self.wfile.write(answer[:30_000] if fault == "struggles" else answer)
+        if fault == "struggles" and turn == 6:
+            self.server.ended.wait(3600)
 
     do_GET = do_PUT = do_POST = do_DELETE = relay
 
@@ -248,6 +253,19 @@ def test_the_shared_file_names_the_store_and_a_download_goes_on_where_it_was_cut
         server.serai("snapshot", "restore", f"s3://{storage['s3_bucket']}/{moto.keys(storage)[0]}")
         assert server.ask("/v1/kv/0").ok and {"bytes=400000-", "bytes=800000-"} <= set(relay.ranges)
         assert "/eu-west-1/s3/" in relay.signature
+
+
+def test_a_restore_outlasts_throttling_silence_and_many_cuts(folder, moto, relay):
+    storage = moto.storage(s3_endpoint=relay.url)
+    with Cluster(folder, OPEN) as cluster:
+        server = cluster.any_server()
+        server.put("/v1/kv/large", os.urandom(500_000))
+        server.config |= schedule("1h", aws_storage=storage)
+        server.reload()
+        wait_for_more(server)
+        path, relay.fault = f"s3://{storage['s3_bucket']}/{moto.keys(storage)[0]}", "struggles"
+        server.serai("snapshot", "restore", "-dry-run", "-config-file", server.folder / "config.json", path)
+        assert next(relay.turns) > 20
 
 
 def test_a_store_that_lies_or_hangs_costs_no_backup_and_no_write(folder, moto, relay):
