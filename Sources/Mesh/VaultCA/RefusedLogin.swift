@@ -5,7 +5,8 @@ import Units
 /// Keeps a wrong secret from locking its AppRole. By default, Vault locks a role after five refusals, and forgets them after 15
 /// minutes without a login (developer.hashicorp.com/vault/docs/concepts/user-lockout).
 public struct RefusedLogin: Sendable {
-    private let parameters: [String: JSONValue]
+    /// The parameters of the last refused logins of one role. Vault counts them together.
+    private let refused: [[String: JSONValue]]
     private let complaint: String
     private let count: Int
     private let time: Instant
@@ -14,13 +15,15 @@ public struct RefusedLogin: Sendable {
     private static let pauses: [Nanoseconds] = [.seconds(5), .seconds(60), .seconds(16 * 60)]
 
     public init(_ parameters: [String: JSONValue], _ complaint: String, after last: RefusedLogin?, at now: Instant) {
-        (self.parameters, self.complaint, self.time) = (parameters, complaint, now)
-        self.count = last.flatMap { $0.parameters == parameters ? $0.count + 1 : nil } ?? 1
+        let earlier: RefusedLogin? = last.flatMap { $0.refused.last?["role_id"] == parameters["role_id"] ? $0 : nil }
+        let others: [[String: JSONValue]] = earlier?.refused.filter { $0 != parameters } ?? []
+        self.refused = Array(others.suffix(4)) + [parameters]
+        (self.complaint, self.time, self.count) = (complaint, now, (earlier?.count ?? 0) + 1)
     }
 
     /// Throws Vault's refusal again while the same parameters must wait.
     public func demandTurn(for parameters: [String: JSONValue], at now: Instant) throws(ClusterError) {
         let pause: Nanoseconds = Self.pauses[min(self.count, Self.pauses.count) - 1]
-        if parameters == self.parameters, now < self.time + pause { throw .vault(self.complaint) }
+        if self.refused.contains(parameters), now < self.time + pause { throw .vault(self.complaint) }
     }
 }

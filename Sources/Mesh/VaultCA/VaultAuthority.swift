@@ -56,7 +56,7 @@ public final class VaultAuthority: Sendable {
     ) async throws(ClusterError) {
         if let complaint = settings.complaint { throw .refused(.invalid, complaint) }
         // The operator may have mended the role in Vault.
-        self.sessions.withLock { $0.removeAll { $0.settings.login == wish.settings.login && $0.refused != nil } }
+        self.sessions.withLock { $0.removeAll { $0.hasRole(of: wish.settings) && $0.refused != nil } }
         try await self.repeating { stored throws(ClusterError) in
             let present = stored.flatMap { self.settings(of: $0.authority) }
             try self.checkFiles(of: wish.settings, besides: present)
@@ -171,11 +171,9 @@ public final class VaultAuthority: Sendable {
     func connect(_ settings: VaultSettings) async throws(ClusterError) -> (client: VaultClient, session: VaultSession) {
         var session = self.sessions.withLock { $0.first { $0.settings == settings } } ?? VaultSession(settings)
         let wasEnding = session.isEnding
-        // Vault counts the refusals of a login, whatever else the settings have.
-        func sharesLogin(_ other: VaultSession) -> Bool {
-            (other.settings.address, other.settings.login) == (settings.address, settings.login)
+        if let last = self.sessions.withLock({ $0.last(where: { $0.hasRole(of: settings) }) }) {
+            session.refused = last.refused
         }
-        if let last = self.sessions.withLock({ $0.last(where: sharesLogin) }) { session.refused = last.refused }
         func keep(_ latest: VaultSession) {
             self.sessions.withLock { $0 = $0.filter { $0.settings != settings }.suffix(2) + [latest] }
         }

@@ -19,6 +19,8 @@ struct VaultClient: Sendable {
         /// Names Vault and the request.
         fileprivate var request: String
         fileprivate var secrets: [Secret]
+        /// The pause that Vault asks for, in seconds.
+        fileprivate var retryAfter: UInt64
 
         var text: String { String(decoding: self.body, as: UTF8.self) }
 
@@ -55,6 +57,9 @@ struct VaultClient: Sendable {
     var token: Secret = ""
 
     private static let mostBytes = 1024 * 1024
+    private static let pauses: [Nanoseconds] = [.milliseconds(250), .milliseconds(750), .milliseconds(1500)]
+    /// In seconds. An operator may be waiting for the response.
+    private static let longestRetryAfter: UInt64 = 5
 
     /// Reads the files for TLS, so each new client has their present content.
     init(_ settings: VaultSettings) async throws(ClusterError) {
@@ -62,11 +67,27 @@ struct VaultClient: Sendable {
         self.web = WebClient(settings: try await Self.blocking { try Self.webSettings(settings.tls) })
     }
 
+    /// Repeats the request up to three times while Vault is busy or fails.
     /// - Parameters:
     ///   - path: below `/v1/`.
     ///   - body: nil for a GET.
+    ///   - isRepeatable: false if Vault must not carry it out twice. A 500, 502 or 504 may come after it has done so.
     func send(
-        _ path: String, _ body: [String: JSONValue]? = nil, namespace: String, seconds: Int64 = 5
+        _ path: String, _ body: [String: JSONValue]? = nil, namespace: String, seconds: Int64 = 5,
+        isRepeatable: Bool = true
+    ) async throws(ClusterError) -> Reply {
+        let passing: [Int] = isRepeatable ? [412, 429, 500, 502, 503, 504] : [412, 429, 503]
+        for pause in Self.pauses {
+            let reply: Reply = try await self.sendOnce(path, body, namespace: namespace, seconds: seconds)
+            guard passing.contains(reply.status), reply.retryAfter <= Self.longestRetryAfter else { return reply }
+            let time: Nanoseconds = max(pause, .seconds(reply.retryAfter))
+            do { try await Task.sleep(nanoseconds: time.rawValue) } catch { throw .shuttingDown }
+        }
+        return try await self.sendOnce(path, body, namespace: namespace, seconds: seconds)
+    }
+
+    private func sendOnce(
+        _ path: String, _ body: [String: JSONValue]?, namespace: String, seconds: Int64
     ) async throws(ClusterError) -> Reply {
         let method = body == nil ? "GET" : "POST"
         let name = "\(method) \(self.address)/v1/\(path)"
@@ -92,7 +113,8 @@ struct VaultClient: Sendable {
             // A short one, such as `root`, is also an ordinary word.
             return Reply(
                 status: response.status.code, body: bytes, request: name,
-                secrets: secrets.filter { $0.exposed.utf8.count >= 8 }
+                secrets: secrets.filter { $0.exposed.utf8.count >= 8 },
+                retryAfter: UInt64(response.headers.first(name: "Retry-After") ?? "") ?? 0
             )
         } catch {
             if Task.isCancelled { throw .shuttingDown }

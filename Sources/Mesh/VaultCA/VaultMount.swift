@@ -13,10 +13,11 @@ struct VaultMount: Sendable {
     private static let backdating = JSONValue.string("\(MeshAuthoritySettings.backdating)s")
 
     private func send(
-        _ path: String, _ body: [String: JSONValue]? = nil, seconds: Int64 = 5
+        _ path: String, _ body: [String: JSONValue]? = nil, seconds: Int64 = 5, isRepeatable: Bool = true
     ) async throws(ClusterError) -> VaultClient.Reply {
         try await self.client.send(
-            "\(self.mount.path)/\(path)", body, namespace: self.mount.namespace, seconds: seconds)
+            "\(self.mount.path)/\(path)", body, namespace: self.mount.namespace, seconds: seconds,
+            isRepeatable: isRepeatable)
     }
 
     /// The CA that the mount signs with.
@@ -63,7 +64,7 @@ struct VaultMount: Sendable {
         body["key_type"] = .string(self.mount.keyType)
         body["key_bits"] = .number("\(self.mount.keyBits)")
         // A large RSA key takes seconds.
-        try await self.send("root/generate/internal", body, seconds: 60).demandSuccess()
+        try await self.send("root/generate/internal", body, seconds: 60, isRepeatable: false).demandSuccess()
         return true
     }
 

@@ -18,6 +18,15 @@ struct VaultSession: Sendable {
         self.token = settings.token
     }
 
+    /// Vault counts the refusals of a role, whatever its secret and the other settings are.
+    func hasRole(of other: VaultSettings) -> Bool {
+        guard self.settings.address == other.address, let own = self.settings.login, let login = other.login else {
+            return false
+        }
+        return own.mount == login.mount && own.parameters["role_id"] == login.parameters["role_id"]
+            && own.files["role_id"] == login.files["role_id"]
+    }
+
     /// Returns a client whose token Vault has just accepted. Call it again within a third of `lease`.
     mutating func connect() async throws(ClusterError) -> VaultClient {
         var client = try await VaultClient(self.settings)
