@@ -30,6 +30,7 @@ struct Client {
     /// Responses that the client has not answered yet.
     var inbox: [AdsResponse] = []
     var refusals: [String] = []
+    var lacking: [String] = []
 
     init(_ variant: AdsSession.Variant = .incremental) { self.session = AdsSession(variant) }
 
@@ -37,7 +38,9 @@ struct Client {
         for directive in try self.session.step(input) {
             switch directive {
             case .send(let response): self.inbox.append(response)
-            case .refused(_, let names, let reason): self.refusals.append("\(names.joined(separator: ",")): \(reason)")
+            case .refused(_, let names, let reason, let keepsOld):
+                if !keepsOld { self.lacking += names }
+                self.refusals.append("\(names.joined(separator: ",")): \(reason)")
             }
         }
     }
@@ -224,6 +227,19 @@ struct SessionTests {
         #expect(client.letters == ["secrets leaf"])
         try client.answer()
         #expect(client.letters == (runsPlainer ? [] : ["listeners l"]))
+    }
+
+    @Test(arguments: ["l:1", "l:2"]) func aListenerThatMovesToATakenPortIsReportedAsMissing(next: String) throws {
+        var client = Client()
+        try client.ask(.listener)
+        for (name, refusal) in [("l:1", nil), (next, "Address already in use")] as [(String, String?)] {
+            var (listener, set) = (EnvoyListener(), ResourceSet())
+            listener.name = refusal ?? ""
+            set.insert(.listener, try EncodedResource(name, listener))
+            try client.step(.resources(set))
+            try client.answer(refusal)
+        }
+        #expect(client.lacking == (next == "l:1" ? [] : [next]))
     }
 
     @Test func aListenerWhosePortWasTakenComesInItsNormalFormWhenThePortIsFree() throws {

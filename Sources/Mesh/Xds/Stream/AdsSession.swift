@@ -29,8 +29,9 @@ public struct AdsSession: Sendable {
 
     public enum Directive: Sendable {
         case send(AdsResponse)
-        /// A refusal, for the log. The client keeps what it had.
-        case refused(ResourceType, names: [String], reason: String)
+        /// A refusal, for the log. `keepsOld` is false if the client has no earlier version. A listener's name contains its
+        /// address, so one that moves has none. The old one must go all the same: it would get no new intentions.
+        case refused(ResourceType, names: [String], reason: String, keepsOld: Bool)
     }
 
     public let variant: Variant

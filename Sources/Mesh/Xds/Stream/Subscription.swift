@@ -94,7 +94,9 @@ extension AdsSession.Subscription {
             return nil
         }
         let isNews: Bool = self.refuse(underway, request.type, reason)
-        return isNews ? .refused(request.type, names: underway.resources.keys.sorted(), reason: reason) : nil
+        let names: [String] = underway.resources.keys.sorted()
+        let keepsOld: Bool = names.allSatisfy { self.held[$0] != nil }
+        return isNews ? .refused(request.type, names: names, reason: reason, keepsOld: keepsOld) : nil
     }
 
     private mutating func accept(_ underway: AdsSession.Underway) {
