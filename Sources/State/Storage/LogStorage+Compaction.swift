@@ -38,6 +38,21 @@ extension LogStorage {
         return true
     }
 
+    /// Gives back the room that large entries have left. No entry can be written meanwhile, so this waits until few bytes
+    /// are left to copy.
+    /// - Returns: true if the file was written anew.
+    public func shrinkIfSparse() throws(StorageError) -> Bool {
+        try self.ensureUsable()
+        let (all, free): (Int64, Int64) = try self.guarded("measuring raft.db") { () throws(SQLiteFailure) in
+            let all: Int64? = try self.file.integer("PRAGMA page_count")
+            let free: Int64? = try self.file.integer("PRAGMA freelist_count")
+            return (all ?? 0, free ?? 0)
+        }
+        let pages = Int64(self.settings.shrinkBytes.rawValue / 4096)
+        guard free >= pages, all - free <= pages / 16 else { return false }
+        return try self.erase(through: .zero)
+    }
+
     /// Call it after a snapshot from the leader was installed and is durable. If the log contains the snapshot's last
     /// entry, the log stays. Otherwise it is emptied and continues after the snapshot (dissertation §5.1, figure 5.3).
     /// The change is durable when this returns.

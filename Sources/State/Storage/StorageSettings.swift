@@ -19,6 +19,8 @@ public struct StorageSettings: Sendable, Equatable {
     public var tailBytes: ByteCount = .mebibytes(16)
     /// The largest number of rows that one call of `compact` deletes in its transaction.
     public var compactionRowsMax: Int = 1024
+    /// The file shrinks when this much of it is free, and at most a sixteenth as much is in use.
+    public var shrinkBytes: ByteCount = .mebibytes(128)
 
     public init() {}
 

@@ -5,6 +5,26 @@ import Testing
 import Units
 
 @Suite struct LogStorageTests {
+    @Test func theFileShrinksWhenLittleOfItIsInUse() throws {
+        let disk = freshDisk()
+        var settings = smallSettings
+        settings.shrinkBytes = .mebibytes(2)
+        let snapshot: SnapshotMeta
+        do {
+            let (log, _) = try open(disk, settings: settings)
+            try log.commit([batch(entries(1...100, term: 1, bytes: 30_000), hard: vote(1))])
+            snapshot = meta(99, 1, chain: try #require(try log.chain(at: LogIndex(99))))
+            while try log.compact(through: LogIndex(90)) {}
+            #expect(try !log.shrinkIfSparse())
+            while try log.compact(through: LogIndex(99)) {}
+            #expect(try log.shrinkIfSparse())
+            #expect(try disk.size("/n1/raft.db") ?? .max < 200_000)
+            try log.commit([batch(entries(101...101, term: 1))])
+        }
+        let restored = try open(disk, settings: settings, snapshot: snapshot).1.restored
+        #expect(restored.lastIndex == LogIndex(101) && restored.quarantinedUntil == nil)
+    }
+
     @Test func whatWasCommittedIsThereAfterReopening() throws {
         let disk = freshDisk()
         do {

@@ -171,6 +171,7 @@ final class StorageLoop: @unchecked Sendable {
             if self.compactThrough > .zero {
                 let more = try storage.compact(through: self.compactThrough, limitRows: 512)
                 if !more { self.compactThrough = .zero }
+                if !more, !self.isFull { _ = try storage.shrinkIfSparse() }
             }
         } catch StorageError.diskFull {
             self.logger.warning("the log could not be compacted yet: no space left on the disk of \(self.directory)")
