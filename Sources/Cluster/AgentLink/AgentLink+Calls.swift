@@ -108,7 +108,9 @@ extension AgentLink: NodeAPI, RequestForwarder {
                     try await self.exchange(numbered.call, attempts, mayRepeat: numbered.mayRepeat, after: first))
             }
         }
-        guard let (pool, server) = self.serverForCall(), let connection = try? pool.connection(to: server) else {
+        guard let (pool, server) = self.serverForCall(),
+            let connection = try? pool.connection(to: server, for: numbered.call.traffic)
+        else {
             return goOn(nil)
         }
         let time = Duration.nanoseconds(Int64(clamping: attempts.deadline.since(SystemClock.now()).rawValue))
@@ -193,6 +195,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
             }
             switch outcome {
             case .failure(.cancelled): throw .shuttingDown
+            case .failure(.overloaded) where !attempts.mayApply: throw .overloaded(leaderOnly: false)
             case .failure(let error):
                 if !error.surelyNotSent {
                     if !mayRepeat { throw .outcomeUnknown("\(error)") }

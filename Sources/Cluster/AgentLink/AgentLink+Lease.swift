@@ -110,7 +110,7 @@ extension AgentLink {
         if let coordinate = self.coordinates.coordinate { request.leaseKeep.coordinate = coordinate.message }
         do throws(TransportError) {
             let time: Nanoseconds = self.state.withLock { $0.core.answerTime }
-            var response: PeerResponse = try await connections.pool.call(request, to: address, timeout: time)
+            var response: PeerResponse = try await connections.pool.callNotingLoad(request, to: address, timeout: time)
             if !response.ack.moveTo.isEmpty, self.state.withLock({ $0.singleAttempts > 0 }) { response.ack.moveTo = "" }
             let servers: [String] = Array(response.ack.servers.prefix(32))
             if response.error.isEmpty, !servers.isEmpty, self.state.withLock({ $0.heardServers != servers }) {

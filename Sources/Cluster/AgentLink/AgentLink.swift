@@ -12,8 +12,8 @@ import Transport
 import Units
 import Views
 
-/// A client agent's connection to the cluster. It uses one connection to one server, over which it forwards whole
-/// requests and keeps the node's lease. If that server disconnects or has no leader, the agent changes to another one.
+/// A client agent's connection to the cluster. It uses one server, to which it forwards whole
+/// requests and where it keeps the node's lease. If that server disconnects or has no leader, the agent changes to another one.
 public final class AgentLink: Sendable {
     public let identity: LocalIdentity
     let settings: AgentLinkSettings
@@ -201,7 +201,8 @@ public final class AgentLink: Sendable {
                 featureLevel: NodeProtocol.featureLevel, datacenter: self.settings.datacenter,
                 generations: self.generations)
             let pool = try PeerPool(
-                security: security, local: local, group: self.group, settings: self.settings.transport,
+                security: security, local: local, group: self.settings.clusterLoops ?? self.group,
+                clientGroup: self.group, settings: self.settings.transport,
                 logger: self.logger,
                 events: { [weak self] event in
                     if case .down(let address, _, let reason) = event {

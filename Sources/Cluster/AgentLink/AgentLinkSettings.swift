@@ -1,4 +1,5 @@
 import Certificates
+import NIOCore
 import NodeParts
 import Transport
 import Units
@@ -33,6 +34,8 @@ public struct AgentLinkSettings: Sendable {
     /// False to disable this node's network coordinates.
     public var hasCoordinates = true
     public var transport = TransportSettings()
+    /// The event loops of the cluster's own connections. Nil to share those of clients.
+    public var clusterLoops: (any EventLoopGroup)?
     public var views = ViewSettings()
     /// Ends the process after an error that a retry can't solve.
     public var fatal: @Sendable (String) -> Void

@@ -163,6 +163,9 @@ public struct LinkCore: Sendable {
         }
         if call.isOfSearch, (try? result.get())?.error.isEmpty != true { self.hurrySearch(at: now) }
         switch result {
+        case .failure(.overloaded) where !call.isOfSearch:
+            // The server is busy, but there. A new connection would only ask for the same responses again.
+            self.chosen?.renewAt = now + .milliseconds(100)
         case .failure(let error):
             self.lastFailure = "\(error)"
             if case .refused(_, let reason, _) = error { self.note(refusal: reason, of: call.address) }

@@ -10,7 +10,8 @@ public struct Attempts: Sendable {
 
     public let deadline: Instant
     private var holdUntil: Instant
-    private var mayApply = false
+    /// True if an earlier attempt may have reached the log.
+    public private(set) var mayApply = false
     private var lastReason: RefusalReason = .notLeader(nil)
     private var pauses: UInt64 = 0
 

@@ -26,12 +26,24 @@ extension Server: RouterPorts {
         completion: @escaping @Sendable (Result<PeerResponse, TransportError>) -> Void
     ) {
         do throws(TransportError) {
+            let traffic: TrafficClass = self.traffic(of: request.propose.envelope)
             self.forwarded.call(
-                request, to: leader.id, over: try self.pool.connection(to: leader.address), timeout: timeout,
+                request, to: leader.id, over: try self.pool.connection(to: leader.address, for: traffic),
+                timeout: timeout,
                 isStillLeader: { self.leader?.member.id == leader.id }, completion: completion)
         } catch {
             completion(.failure(error))
         }
+    }
+
+    private func traffic(of envelope: LogEnvelope) -> TrafficClass {
+        // Each node has one write of its own registrations under way at a time.
+        if envelope.originNode != self.nodeID.rawValue || envelope.identity == self.identity.nodeName {
+            return .cluster
+        }
+        // This is how a token is revoked.
+        if case .documentDelete? = envelope.command.kind { return .urgent }
+        return .clients
     }
 
     public func call(_ request: PeerRequest, of member: Member, timeout: Nanoseconds) async -> PeerResponse? {

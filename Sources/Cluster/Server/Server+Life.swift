@@ -77,7 +77,8 @@ extension Server {
                 follows: files.log.isEmpty,
                 historyBegan: { loop.published.withLock { $0.registry.historyBegan(ofCluster: cluster) } })
             let pool = try PeerPool(
-                security: security, local: Self.localPeer(settings, generations), group: group,
+                security: security, local: Self.localPeer(settings, generations), group: settings.clusterLoops ?? group,
+                clientGroup: group,
                 settings: settings.transport,
                 logger: logger,
                 events: { event in
@@ -125,7 +126,8 @@ extension Server {
             let listener = try await PeerListener.start(
                 address: self.settings.bindAddress, port: self.settings.serverPort, security: self.security,
                 local: Self.localPeer(self.settings, self.generations),
-                handler: ServerPeerHandler(server: self, services: services), group: group,
+                handler: ServerPeerHandler(server: self, services: services),
+                group: self.settings.clusterLoops ?? group,
                 settings: self.settings.transport, logger: self.logger)
             self.life.withLock { $0.listener = listener }
         } catch {

@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import NIOCore
 import NodeParts
 import Replica
 import Storage
@@ -50,6 +51,8 @@ public struct ServerSettings: Sendable {
     public var autopilot = AutopilotSettings()
     public var storage = StorageSettings()
     public var transport = TransportSettings()
+    /// The event loops of the cluster's own connections. Nil to share those of clients.
+    public var clusterLoops: (any EventLoopGroup)?
     /// Ends the process after an error that no server may continue from. The text is the reason.
     public var fatal: @Sendable (String) -> Void
     /// Asks the owner of this server to stop it and to start a new one. It must return at once.

@@ -21,6 +21,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         let settings: TransportSettings
         let logger: Logger
         let registry: AcceptedConnections
+        let replyBudget: ReplyQueue.Budget
         let logThrottle = LogThrottle()
     }
 
@@ -45,6 +46,8 @@ final class AcceptorHandler: ChannelInboundHandler {
     private var deadline: Scheduled<Void>?
     private var acceptedUntil: NIODeadline = .distantPast
     private var isDraining = false
+    private var isReading: Bool = true
+    private var carriesLease: Bool = false
     private var isSecured = false
     private var hasAskedToReconnect = false
     private var joinRequests = 0
@@ -67,7 +70,8 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.context = context
         self.logger[metadataKey: "remote"] = "\(context.remoteAddress?.description ?? "unknown")"
         let settings = self.surroundings.settings
-        self.replies = Replies(self, on: context.eventLoop, limit: settings.inboundCallsMax)
+        self.replies = Replies(
+            self, on: context.eventLoop, limit: settings.inboundCallsMax, budget: self.surroundings.replyBudget)
         self.closeAfter(settings.handshakeTimeout, "the TLS handshake or the greeting took too long")
     }
 
@@ -97,17 +101,24 @@ final class AcceptorHandler: ChannelInboundHandler {
             self.raftBurst = []
             self.surroundings.handler.received(raft: burst, from: peer.identity)
         }
+        if self.carriesLease { self.adjustReading(context) }
         context.fireChannelReadComplete()
     }
 
     /// If a peer does not read its answers, stop reading its requests. This limits the memory that the peer can occupy.
     /// The connecting side never stops reading, so the two ends can't block each other.
-    func channelWritabilityChanged(context: ChannelHandlerContext) {
-        let isWritable = context.channel.isWritable
-        context.channel.setOption(.autoRead, value: isWritable).assumeIsolated().whenFailure { _ in
+    private func adjustReading(_ context: ChannelHandlerContext) {
+        // An agent must be able to renew its lease while large views are on their way to it.
+        let reads: Bool = context.channel.isWritable || (self.carriesLease && self.replies?.readyCount ?? 0 < 8192)
+        if reads == exchange(&self.isReading, with: reads) { return }
+        context.channel.setOption(.autoRead, value: reads).assumeIsolated().whenFailure { _ in
             context.close(promise: nil)
         }
-        if isWritable { self.drainReplies() }
+    }
+
+    func channelWritabilityChanged(context: ChannelHandlerContext) {
+        self.adjustReading(context)
+        if context.channel.isWritable { self.drainReplies() }
         context.fireChannelWritabilityChanged()
     }
 
@@ -369,7 +380,9 @@ final class AcceptorHandler: ChannelInboundHandler {
             return self.turnAway(refusal.text, refusal.code, context)
         }
         guard self.isAccepted(context), self.admit(call, context) else { return }
-        let reply: @Sendable (PeerResponse) -> Void = { replies.finish(call, $0) }
+        if case .leaseKeep? = request.kind { self.carriesLease = true }
+        let overflow = ReplyQueue.Overflow(request)
+        let reply: @Sendable (PeerResponse) -> Void = { replies.finish(call, $0, overflow: overflow) }
         let isTaken =
             switch request.kind {
             case .propose(let proposal) where request.token.isEmpty:
@@ -379,7 +392,7 @@ final class AcceptorHandler: ChannelInboundHandler {
             case .view(let view): handler.answer(view, reply: reply).map { replies.note(for: call, cancel: $0) } != nil
             default: false
             }
-        if !isTaken { self.run(call, replies) { await handler.handle(request, from: peer) } }
+        if !isTaken { self.run(call, replies, overflow: overflow) { await handler.handle(request, from: peer) } }
     }
 
     private func send(_ response: PeerResponse, to call: UInt64) {
@@ -408,8 +421,11 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.run(call, replies, answer)
     }
 
-    private func run(_ call: UInt64, _ replies: Replies, _ answer: @escaping @Sendable () async -> PeerResponse) {
-        let task = Task { replies.finish(call, await answer()) }
+    private func run(
+        _ call: UInt64, _ replies: Replies, overflow: ReplyQueue.Overflow = .fail,
+        _ answer: @escaping @Sendable () async -> PeerResponse
+    ) {
+        let task = Task { replies.finish(call, await answer(), overflow: overflow) }
         replies.note(for: call) { task.cancel() }
     }
 
@@ -432,6 +448,8 @@ final class AcceptorHandler: ChannelInboundHandler {
             }
             if buffer.readableBytes == 0 { return }
             self.liveness.write(buffer, to: context)
+            // The other connections of this event loop get their turn.
+            if buffer.readableBytes >= Self.batchBytes { return replies.scheduleDrain() }
         }
     }
 

@@ -19,9 +19,9 @@ struct CallTable: Sendable {
     private var calls: [UInt64: Call] = [:]
     /// The numbers of the calls to write, in order. Calls that have ended meanwhile are skipped.
     private var unsent: CircularBuffer<UInt64> = []
-    private var unsentBytes = 0
+    private(set) var unsentBytes = 0
     private var cancels: CircularBuffer<UInt64> = []
-    private var lastNumber: UInt64 = 0
+    private(set) var lastNumber: UInt64 = 0
 
     var count: Int { self.calls.count }
     var unsentCount: Int { self.unsent.count }

@@ -5,6 +5,7 @@ import NIOTLS
 import Protocol
 import Raft
 import Sockets
+import Synchronization
 import Units
 
 /// The connecting end of one connection: TLS and greeting first, then Raft messages and calls to the peer and the
@@ -69,7 +70,9 @@ final class InitiatorHandler: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if case .closed = self.phase { return }
         self.liveness.bytesArrived()
-        self.reader.append(self.unwrapInboundIn(data))
+        let bytes: ByteBuffer = self.unwrapInboundIn(data)
+        self.connection.received.wrappingAdd(bytes.readableBytes, ordering: .relaxed)
+        self.reader.append(bytes)
         do {
             while self.failure == nil, let frame = try self.reader.next() { self.received(frame, context) }
         } catch {

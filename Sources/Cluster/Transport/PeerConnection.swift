@@ -6,6 +6,7 @@ import NIOPosix
 import NIOSSL
 import Protocol
 import Raft
+import Synchronization
 import Threads
 import Units
 
@@ -18,7 +19,7 @@ public final class PeerConnection: Sendable {
         let local: LocalPeer
         let settings: TransportSettings
         let logger: Logger
-        let events: @Sendable (PeerEvent) -> Void
+        var events: @Sendable (PeerEvent) -> Void
         /// Outlives the connections, so that a reopened connection does not repeat log lines.
         let logThrottle = LogThrottle()
     }
@@ -57,6 +58,7 @@ public final class PeerConnection: Sendable {
     let eventLoop: any EventLoop
     let surroundings: Surroundings
     let state: NIOLockedValueBox<State>
+    let received = Synchronization.Atomic<Int>(0)
 
     init(_ address: PeerAddress, on eventLoop: any EventLoop, _ surroundings: Surroundings) {
         self.address = address.description
@@ -76,6 +78,19 @@ public final class PeerConnection: Sendable {
 
     /// The number of Raft messages that were dropped because the queue was full or the connection was lost.
     public var droppedRaftMessages: UInt64 { self.state.withLockedValue { $0.raft.dropped } }
+
+    /// All bytes that have arrived. They tell a busy peer from a silent one.
+    public var receivedBytes: Int { self.received.load(ordering: .relaxed) }
+
+    /// True if a call of another traffic class leaves enough room for those of the cluster.
+    var hasSpareRoom: Bool {
+        self.state.withLockedValue {
+            $0.calls.count < self.surroundings.settings.sharedCallsMax && $0.calls.unsentBytes < Self.batchBytes
+        }
+    }
+
+    /// True if the connection could not be opened again after a failure.
+    var keepsFailing: Bool { self.state.withLockedValue { $0.failures > 1 } }
 
     // MARK: Raft
 

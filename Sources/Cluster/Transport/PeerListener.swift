@@ -31,7 +31,8 @@ public final class PeerListener: Sendable {
         let accepted = AcceptedConnections(
             limit: settings.listenerConnectionsMax, strangersMax: settings.listenerStrangersMax)
         let surroundings = AcceptorHandler.Surroundings(
-            security: security, local: local, handler: handler, settings: settings, logger: logger, registry: accepted)
+            security: security, local: local, handler: handler, settings: settings, logger: logger, registry: accepted,
+            replyBudget: ReplyQueue.Budget(limit: settings.replyQueueBytes.rawValue))
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)

@@ -4,12 +4,14 @@ import NIOConcurrencyHelpers
 import NIOCore
 import Units
 
-/// The outgoing connections of this process, one for each address.
+/// The outgoing connections of this process: one for each address, and a second one while clients need it (`TrafficClass`).
 public final class PeerPool: Sendable {
     private struct State: Sendable {
         var connections: [PeerAddress: PeerConnection] = [:]
         /// The same connections by the requested text, so that sending a message needs no parsing.
         var byText: [String: PeerConnection] = [:]
+        /// The connections for the calls of clients, by the requested text.
+        var forClients: [String: PeerConnection] = [:]
         var isShutDown = false
 
         /// Several spellings may mean the same address. At most `limit` of them are remembered.
@@ -20,16 +22,20 @@ public final class PeerPool: Sendable {
 
     private let state = NIOLockedValueBox(State())
     private let group: any EventLoopGroup
+    private let clientGroup: any EventLoopGroup
     private let surroundings: PeerConnection.Surroundings
 
-    /// `events` is called on event loops and must return quickly.
+    /// `events` is called on event loops and must return quickly. It reports only the cluster's connections.
+    /// - Parameter clientGroup: for the connections of clients' calls. Nil for `group`.
     public init(
         security: TransportSecurity, local: LocalPeer, group: any EventLoopGroup,
+        clientGroup: (any EventLoopGroup)? = nil,
         settings: TransportSettings = TransportSettings(), logger: Logger,
         events: @escaping @Sendable (PeerEvent) -> Void = { _ in }
     ) throws(TransportError) {
         if let complaint = settings.complaint { throw .invalidSetting(complaint) }
         self.group = group
+        self.clientGroup = clientGroup ?? group
         self.surroundings = PeerConnection.Surroundings(
             security: security, local: local, settings: settings, logger: logger, events: events)
     }
@@ -58,14 +64,65 @@ public final class PeerPool: Sendable {
         return connection
     }
 
-    /// Closes the connection to an address and removes it from the pool.
+    /// The connection for one call. Don't keep it: it may be closed when it is unused.
+    public func connection(to address: String, for traffic: TrafficClass) throws(TransportError) -> PeerConnection {
+        switch traffic {
+        case .cluster: return try self.connection(to: address)
+        case .urgent:
+            let first: PeerConnection = try self.connection(to: address)
+            return first.hasSpareRoom ? first : try self.clientConnection(to: address)
+        case .clients:
+            let second: PeerConnection = try self.clientConnection(to: address)
+            // A server may accept no more connections, for example for lack of file descriptors.
+            guard second.keepsFailing, let first = self.state.withLockedValue({ $0.byText[address] }),
+                first.remote != nil, first.hasSpareRoom
+            else { return second }
+            return first
+        }
+    }
+
+    private func clientConnection(to address: String) throws(TransportError) -> PeerConnection {
+        if let known = self.state.withLockedValue({ $0.forClients[address] }) { return known }
+        var surroundings: PeerConnection.Surroundings = self.surroundings
+        surroundings.events = { _ in }
+        let limit: Int = surroundings.settings.poolConnectionsMax
+        let fresh = PeerConnection(try PeerAddress(address), on: self.clientGroup.next(), surroundings)
+        let result: Result<PeerConnection, TransportError> = self.state.withLockedValue { state in
+            if state.isShutDown { return .failure(.shutDown) }
+            if let known = state.forClients[address] { return .success(known) }
+            guard state.forClients.count < limit else { return .failure(.overloaded("more than \(limit) peers")) }
+            state.forClients[address] = fresh
+            return .success(fresh)
+        }
+        let connection: PeerConnection = try result.get()
+        if connection === fresh {
+            fresh.start()
+            self.closeWhenUnused(fresh, address, afterCall: 0)
+        }
+        return connection
+    }
+
+    /// The check runs on the connection's event loop. So a call that comes during it is not sent, and can be repeated.
+    private func closeWhenUnused(_ connection: PeerConnection, _ address: String, afterCall known: UInt64) {
+        connection.eventLoop.scheduleTask(in: self.surroundings.settings.unusedTimeout.timeAmount) {
+            let (open, last): (Int, UInt64) = connection.state.withLockedValue { ($0.calls.count, $0.calls.lastNumber) }
+            if open > 0 || last != known { return self.closeWhenUnused(connection, address, afterCall: last) }
+            self.state.withLockedValue { if $0.forClients[address] === connection { $0.forClients[address] = nil } }
+            connection.close()
+        }
+    }
+
+    /// Closes the connections to an address and removes them from the pool.
     public func close(_ address: String) {
         guard let parsed = try? PeerAddress(address) else { return }
-        let connection = self.state.withLockedValue { state in
+        let connections: [PeerConnection] = self.state.withLockedValue { state in
             state.byText = state.byText.filter { $0.value.address != parsed.description }
-            return state.connections.removeValue(forKey: parsed)
+            var removed: [PeerConnection] = state.forClients.values.filter { $0.peerAddress == parsed }
+            state.forClients = state.forClients.filter { $0.value.peerAddress != parsed }
+            if let first = state.connections.removeValue(forKey: parsed) { removed.append(first) }
+            return removed
         }
-        connection?.close()
+        for connection in connections { connection.close() }
     }
 
     /// The addresses of all connections, established or not, sorted.
@@ -78,8 +135,8 @@ public final class PeerPool: Sendable {
         let connections = self.state.withLockedValue { state in
             state.isShutDown = true
             state.byText.removeAll()
-            defer { state.connections.removeAll() }
-            return Array(state.connections.values)
+            defer { (state.connections, state.forClients) = ([:], [:]) }
+            return Array(state.connections.values) + state.forClients.values
         }
         for connection in connections { connection.close() }
     }

@@ -14,7 +14,7 @@ final class Replies: Sendable {
 
     private struct State: Sendable {
         var running: [UInt64: Running] = [:]
-        var ready: CircularBuffer<(call: UInt64, response: PeerResponse)> = []
+        var ready: ReplyQueue
         var drainIsScheduled = false
         var isClosed = false
     }
@@ -26,16 +26,20 @@ final class Replies: Sendable {
         case full
     }
 
-    private let state = NIOLockedValueBox(State())
+    private let state: NIOLockedValueBox<State>
     private let handler: NIOLoopBound<AcceptorHandler>
     private let eventLoop: any EventLoop
     private let limit: Int
 
-    init(_ handler: AcceptorHandler, on eventLoop: any EventLoop, limit: Int) {
+    init(_ handler: AcceptorHandler, on eventLoop: any EventLoop, limit: Int, budget: ReplyQueue.Budget) {
+        self.state = NIOLockedValueBox(State(ready: ReplyQueue(budget)))
         self.handler = NIOLoopBound(handler, eventLoop: eventLoop)
         self.eventLoop = eventLoop
         self.limit = limit
     }
+
+    /// The number of responses that wait for the socket.
+    var readyCount: Int { self.state.withLockedValue { $0.ready.count } }
 
     func begin(_ call: UInt64) -> Admission {
         self.state.withLockedValue { state in
@@ -56,10 +60,10 @@ final class Replies: Sendable {
     }
 
     /// Only the first answer to a call counts; others are ignored.
-    func finish(_ call: UInt64, _ response: PeerResponse) {
+    func finish(_ call: UInt64, _ response: PeerResponse, overflow: ReplyQueue.Overflow = .fail) {
         let mustSchedule = self.state.withLockedValue { state in
             guard state.running.removeValue(forKey: call) != nil else { return false }
-            return Self.enqueue(call, response, &state)
+            return Self.enqueue(call, response, overflow: overflow, &state)
         }
         if mustSchedule { self.scheduleDrain() }
     }
@@ -67,7 +71,7 @@ final class Replies: Sendable {
     /// Like `finish`, on the event loop, for a caller that writes the answers itself.
     func finishOnLoop(_ call: UInt64, _ response: PeerResponse) {
         self.state.withLockedValue { state in
-            if state.running.removeValue(forKey: call) != nil { state.ready.append((call, response)) }
+            if state.running.removeValue(forKey: call) != nil { state.ready.append(call, response) }
         }
     }
 
@@ -105,15 +109,19 @@ final class Replies: Sendable {
         }
     }
 
-    private static func enqueue(_ call: UInt64, _ response: PeerResponse, _ state: inout State) -> Bool {
+    private static func enqueue(
+        _ call: UInt64, _ response: PeerResponse, overflow: ReplyQueue.Overflow = .fail, _ state: inout State
+    )
+        -> Bool
+    {
         guard !state.isClosed else { return false }
-        state.ready.append((call, response))
+        state.ready.append(call, response, overflow: overflow)
         if state.drainIsScheduled { return false }
         state.drainIsScheduled = true
         return true
     }
 
-    private func scheduleDrain() {
+    func scheduleDrain() {
         self.eventLoop.hop { self.handler.value.drainReplies() }
     }
 }

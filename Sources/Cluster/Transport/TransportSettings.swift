@@ -26,11 +26,18 @@ public struct TransportSettings: Sendable, Equatable {
     public var raftQueueMessages: Int = 4096
     public var raftQueueBytes: ByteCount = .mebibytes(32)
     /// The largest number of unanswered calls on one connection, and of bytes in calls that have not been written yet.
-    public var callsMax: Int = 16_384
+    public var callsMax: Int = 40_000
     public var callQueueBytes: ByteCount = .mebibytes(64)
     /// The largest number of calls from one peer that are answered at the same time. Further calls get status 429.
-    public var inboundCallsMax: Int = 8192
-    public var listenerConnectionsMax: Int = 20_000
+    public var inboundCallsMax: Int = 40_000
+    /// With this many calls, the cluster's connection takes only its own. An agent has 4,096 views, and older servers answer
+    /// 8,192 calls at a time.
+    public var sharedCallsMax: Int = 7000
+    /// The connection for clients is closed when it has had no call for this long, or up to twice as long.
+    public var unusedTimeout: Nanoseconds = .seconds(30)
+    /// The size of the large responses that wait for all sockets of a listener.
+    public var replyQueueBytes: ByteCount = .mebibytes(256)
+    public var listenerConnectionsMax: Int = 40_000
     /// The largest number of these connections that have not been identified yet.
     public var listenerStrangersMax: Int = 2_048
     public var poolConnectionsMax: Int = 256
@@ -53,6 +60,7 @@ public struct TransportSettings: Sendable, Equatable {
         if self.callsMax < 1 { return "callsMax must be at least 1" }
         if self.callQueueBytes < self.frameBytes { return "callQueueBytes must not be below frameBytes" }
         if self.inboundCallsMax < 1 { return "inboundCallsMax must be at least 1" }
+        if self.unusedTimeout == .zero { return "unusedTimeout must be positive" }
         if self.listenerConnectionsMax < 1 { return "listenerConnectionsMax must be at least 1" }
         if self.listenerStrangersMax < 1 { return "listenerStrangersMax must be at least 1" }
         if self.poolConnectionsMax < 1 { return "poolConnectionsMax must be at least 1" }

@@ -25,14 +25,17 @@ public final class RunningAgent: Sendable {
     ) async throws -> RunningAgent {
         for warning in configuration.warnings { logger.warning("\(warning)") }
         let token: Secret? = try Self.joinToken(configuration)
-        let role: NodeRole =
-            configuration.server
-            ? .server(
-                try await Server.open(
-                    Self.serverSettings(configuration, token, fatal) { end(.restart) }, group: group, logger: logger))
-            : .agent(
-                try await AgentLink.start(
-                    Self.linkSettings(configuration, token, fatal, logger), group: group, logger: logger))
+        let role: NodeRole
+        let clusterLoops: any EventLoopGroup = configuration.server ? ClusterLoops.ofServer : ClusterLoops.ofAgent
+        if configuration.server {
+            var settings: ServerSettings = Self.serverSettings(configuration, token, fatal) { end(.restart) }
+            settings.clusterLoops = clusterLoops
+            role = .server(try await Server.open(settings, group: group, logger: logger))
+        } else {
+            var settings: AgentLinkSettings = Self.linkSettings(configuration, token, fatal, logger)
+            settings.clusterLoops = clusterLoops
+            role = .agent(try await AgentLink.start(settings, group: group, logger: logger))
+        }
         let node: NodeContext = NodeContext(role: role, configuration: configuration, group: group, logger: logger)
         let agent: RunningAgent
         do {
@@ -51,7 +54,7 @@ public final class RunningAgent: Sendable {
         }
         agent.sayWhoIsHere()
         agent.reloader.start()
-        ServiceManager.shared.follow(agent.questions(group))
+        ServiceManager.shared.follow(agent.questions(group, clusterLoops))
         Task { await ProgramPages.releaseAfterStart() }
         return agent
     }

@@ -102,6 +102,17 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
 }
 
 @Suite struct LinkCoreTests {
+    @Test func aBusyServerStaysInUse() {
+        let link = Link.using()
+        link.pass(milliseconds: 2000)
+        for _ in 0..<100 {
+            #expect(link.take() == ["renew a"])
+            link.answer(link.calls["a"], .failure(.overloaded("busy")))
+            link.pass(milliseconds: 100)
+        }
+        #expect(link.core.server == "a" && link.renewals.count == 1)
+    }
+
     // MARK: - The search
 
     @Test func serversAreAskedInOrderAndTheFirstThatAgreesIsUsed() {

@@ -1,5 +1,7 @@
 /// Headers that are used only between a client agent and its server.
 public enum ForwardedHeader {
+    /// The name of the agent that passes on a client's request. A node's own requests lack it.
+    public static let origin: String = "X-Serai-Agent"
     /// How long the agent waits for the answer, in milliseconds.
     public static let timeLimit = "X-Serai-Patience"
     /// The id of the node that forwarded the request as a UUID, from its certificate.

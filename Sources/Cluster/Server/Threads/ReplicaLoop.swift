@@ -23,6 +23,9 @@ final class ReplicaLoop: Sendable {
     private let warnings: LogThrottle = LogThrottle()
     private let running = Atomic(false)
     private let wakeIsDue = Atomic(false)
+    /// Raft does not rely on a wake-up that an event loop of clients has scheduled.
+    private let raftWakeIsDue: Atomic<Bool> = Atomic(false)
+    private let shares = InboxShares()
     /// The elections since the start in which this server was a candidate, and those that it won.
     let campaigns = Atomic<UInt64>(0)
     let victories = Atomic<UInt64>(0)
@@ -46,13 +49,11 @@ final class ReplicaLoop: Sendable {
         var halt: @Sendable (String) -> Void
     }
 
-    /// If more requests than this wait, further ones are refused as overloaded.
-    static let requestsMax = 65_536
     /// The longest time between two ticks while somebody waits, and the shortest wait for the next item.
     private static let tick = Nanoseconds.milliseconds(10)
 
     init(watches: WatchHub, logger: Logger) {
-        self.inbox = Inbox(limit: Self.requestsMax)
+        self.inbox = Inbox(limit: 3 * InboxShares.requestsMax)
         self.published = Mutex(Published(Registry()))
         self.watches = watches
         self.logger = logger
@@ -90,10 +91,10 @@ final class ReplicaLoop: Sendable {
 
     /// Passes on a request. If it returns false, the request was refused and gets no reply.
     func ask(_ item: LoopItem) -> Bool {
-        guard self.isRunning else { return false }
+        guard self.isRunning, self.shares.admit(item) else { return false }
         guard let eventLoop = MultiThreadedEventLoopGroup.currentEventLoop else { return self.inbox.post(item) }
         guard self.inbox.post(item, wakes: false) else { return false }
-        self.wake(after: eventLoop)
+        if case .messages = item { self.wakeForRaft(after: eventLoop) } else { self.wake(after: eventLoop) }
         return true
     }
 
@@ -108,11 +109,20 @@ final class ReplicaLoop: Sendable {
         }
     }
 
+    private func wakeForRaft(after eventLoop: any EventLoop) {
+        guard !self.raftWakeIsDue.exchange(true, ordering: .acquiringAndReleasing) else { return }
+        eventLoop.execute {
+            self.raftWakeIsDue.store(false, ordering: .releasing)
+            self.inbox.wake()
+        }
+    }
+
     private func run(_ state: inout LoopState, _ receivers: Receivers) {
         var directives: [ReplicaDirective] = []
         var now = SystemClock.now()
         var (lastTick, lastProgress): (Instant, Instant) = (now, now)
         while let items = self.inbox.take(timeout: Self.pause(state, at: now)) {
+            self.shares.reset()
             now = SystemClock.now()
             let wallTime = SystemClock.wallTime()
             for (position, item) in items.enumerated() {

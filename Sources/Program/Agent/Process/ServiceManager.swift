@@ -242,12 +242,12 @@ public final class ServiceManager: Sendable {
 }
 
 extension RunningAgent {
-    /// - Parameter group: the event loops that serve this agent's connections.
-    public func questions(_ group: any EventLoopGroup) -> ServiceManager.Questions {
+    /// - Parameter groups: the event loops that serve this agent's connections.
+    public func questions(_ groups: any EventLoopGroup...) -> ServiceManager.Questions {
         let (role, local) = (self.node.role, self.assembly.local)
         return ServiceManager.Questions(
             look: {
-                for loop in group.makeIterator() { try? await loop.submit {}.get() }
+                for loop in groups.flatMap({ $0.makeIterator() }) { try? await loop.submit {}.get() }
                 _ = await local.outOfSync()
                 switch role {
                 case .server(let server):
