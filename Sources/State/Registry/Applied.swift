@@ -36,6 +36,8 @@ struct ApplyContext {
     var everythingTouched = false
     /// The real result was too large to be made. The one that the client gets must not be kept in its place.
     var isResultLost = false
+    /// Nobody reads the result, so it is only made if the state may keep it.
+    var skipsLargeResult: Bool = false
     /// How much of the limit of `CheckCopies` this entry has used.
     var copiedBytes = 0
     var changes: [Change] = []

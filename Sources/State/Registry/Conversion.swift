@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Protocol
 import Units
 
@@ -78,8 +79,8 @@ extension ServiceInstance {
         message.weightWarning = self.weightWarning
         message.enableTagOverride = self.enableTagOverride
         message.socketPath = self.socketPath
-        message.proxyJson.append(contentsOf: self.proxyJSON)
-        message.connectJson.append(contentsOf: self.connect.bytes)
+        message.proxyJson = self.proxyJSON.withUnsafeBytes { Data(copying: $0) }
+        message.connectJson = self.connect.bytes.withUnsafeBytes { Data(copying: $0) }
         return message
     }
 }
@@ -114,7 +115,7 @@ extension HealthCheck {
         message.type = self.type
         message.interval = self.interval
         message.timeout = self.timeout
-        message.definitionJson.append(contentsOf: self.definitionJSON)
+        message.definitionJson = self.definitionJSON.withUnsafeBytes { Data(copying: $0) }
         return message
     }
 }
@@ -123,8 +124,8 @@ extension KVEntry {
     /// Results of writes leave out the value.
     func message(withValue: Bool) -> LogKVPair {
         var message = LogKVPair()
-        message.key.append(contentsOf: self.key.bytes)
-        if withValue { message.value.append(contentsOf: self.value) }
+        message.key = self.key.bytes.withUnsafeBytes { Data(copying: $0) }
+        if withValue { message.value = self.value.withUnsafeBytes { Data(copying: $0) } }
         message.flags = self.flags
         message.lockIndex = self.lockIndex
         message.session = self.session

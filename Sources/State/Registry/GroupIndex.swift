@@ -47,6 +47,17 @@ struct GroupIndex: Sendable {
         }
     }
 
+    /// The number of the group's rows. Counting stops at `limit`.
+    func count(in group: ByteKey, upTo limit: Int) -> Int {
+        var count: Int = 0
+        self.rows.forEach(from: Key(group: group, row: ByteKey([]))) { key, _ in
+            guard key.group == group else { return false }
+            count += 1
+            return count < limit
+        }
+        return count
+    }
+
     /// Calls `body` once for each group that has rows, in order.
     func forEachGroup(_ body: (ByteKey) -> Void) {
         var last: ByteKey?

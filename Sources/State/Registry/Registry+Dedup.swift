@@ -141,6 +141,14 @@ extension Registry {
 
     private static func stored(_ result: LogResult) throws(RegistryError) -> StoredResult {
         if case .ok(let ok) = result.kind { return .plain(index: result.index, ok: ok) }
+        if case .txn(let txn) = result.kind {
+            // An encoded row has at least 4 bytes beside its content. This saves encoding megabytes to learn their size.
+            var room: Int = Self.largestKeptResult.rawValue - 4 * txn.rows.count
+            for row in txn.rows {
+                if case .kv(let pair) = row.kind { room -= pair.key.count + pair.value.count }
+                if room < 0 { return .tooLarge }
+            }
+        }
         var options = BinaryEncodingOptions()
         options.useDeterministicOrdering = true
         do {

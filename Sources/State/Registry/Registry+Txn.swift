@@ -16,7 +16,9 @@ extension Registry {
                 context.isResultLost = true
                 return .failure(.failureInvalid, "the transaction was carried out, but " + LogTxnResult.tooLargeText)
             }
-            answer = results.isTooLarge ? .tooLarge : results.answer
+            let isNeedless: Bool = context.skipsLargeResult && results.isTooLargeToKeep
+            if isNeedless { context.isResultLost = true }
+            answer = results.answer(withRows: !isNeedless)
             if !answer.errors.isEmpty {
                 self = before
                 context.revert(to: progress)
@@ -52,10 +54,21 @@ extension Registry {
             answer.errors = [LogTxnError(0, "a transaction that writes must go through the log")]
             return answer
         }
-        return self.answerOnCopy(txn, into: TxnResults(reading: txn, showing: isShown))
+        return self.answerOnCopy(txn, into: TxnResults(reading: txn, showing: isShown), withRows: true)
     }
 
-    /// What a transaction that writes would answer in this state. Nil if it returns no stored rows: its results are then
+    /// Like `query`, but the transaction may also delete sessions that don't exist. Nil if it does anything else.
+    func queryIgnoringUnknownSessions(_ txn: LogTxn, showing isShown: @escaping (ByteKey) -> Bool) -> LogTxnResult? {
+        var rest: LogTxn = txn
+        rest.ops.removeAll { operation in
+            guard case .session(let session)? = operation.kind else { return false }
+            return !self.sessions.contains(ByteKey(session.deleteID))
+        }
+        guard Self.isReadOnly(rest) else { return nil }
+        return self.answerOnCopy(txn, into: TxnResults(reading: txn, showing: isShown), withRows: true)
+    }
+
+    /// The errors of a transaction that writes, in this state. Nil if it returns no stored rows: its results are then
     /// not larger than itself.
     public func trial(of txn: LogTxn) -> LogTxnResult? {
         let returnsRows = txn.ops.contains { operation in
@@ -67,16 +80,16 @@ extension Registry {
             case .session, nil: false
             }
         }
-        return returnsRows ? self.answerOnCopy(txn, into: TxnResults()) : nil
+        return returnsRows ? self.answerOnCopy(txn, into: TxnResults(), withRows: false) : nil
     }
 
     /// Uses the same code as the log. The copy costs nothing.
-    private func answerOnCopy(_ txn: LogTxn, into results: TxnResults) -> LogTxnResult {
+    private func answerOnCopy(_ txn: LogTxn, into results: TxnResults, withRows: Bool) -> LogTxnResult {
         var copy = self
         var context = ApplyContext(index: self.shownIndex + 1, now: 0)
         do {
             let results = try copy.runTxn(txn, into: results, &context)
-            return results.isTooLarge ? .tooLarge : results.answer
+            return results.answer(withRows: withRows)
         } catch {
             var answer = LogTxnResult()
             switch error {
@@ -110,7 +123,7 @@ extension Registry {
                 continue
             }
             do {
-                for row in try self.runOperation(operation, &context) { results.add(row) }
+                results.add(try self.runOperation(operation, &context))
             } catch {
                 switch error {
                 case .refused(_, let text): results.fail(position, text)
@@ -123,7 +136,7 @@ extension Registry {
 
     private mutating func runOperation(
         _ operation: LogTxnOp, _ context: inout ApplyContext
-    ) throws(CommandFailure) -> [LogTxnRow] {
+    ) throws(CommandFailure) -> [TxnRow] {
         switch operation.kind {
         case .kv(let kv): return try self.runKV(kv, &context)
         case .node(let node): return try self.runNode(node, &context)
@@ -148,7 +161,7 @@ extension LogTxnError {
 // MARK: - Keys
 
 extension Registry {
-    private mutating func runKV(_ kv: LogTxnKV, _ context: inout ApplyContext) throws(CommandFailure) -> [LogTxnRow] {
+    private mutating func runKV(_ kv: LogTxnKV, _ context: inout ApplyContext) throws(CommandFailure) -> [TxnRow] {
         let key = ByteKey(kv.key.array)
         switch kv.verb {
         case .kvGet, .kvGetOrEmpty, .kvCheckIndex, .kvCheckSession, .kvCheckNotExists:
@@ -167,7 +180,7 @@ extension Registry {
             }
             return []
         case .kvSet, .kvCas, .kvLock, .kvUnlock:
-            return [LogTxnRow(try self.writeKV(kv, key, &context), withValue: false)]
+            return [.key(try self.writeKV(kv, key, &context), withValue: false)]
         case .UNRECOGNIZED(let verb): throw .stop(.unknownCommand("KV verb \(verb)", LogIndex(context.index)))
         }
     }
@@ -198,7 +211,7 @@ extension Registry {
         return self.setKey(write, &context)
     }
 
-    private func readKV(_ kv: LogTxnKV, _ key: ByteKey) throws(CommandFailure) -> [LogTxnRow] {
+    private func readKV(_ kv: LogTxnKV, _ key: ByteKey) throws(CommandFailure) -> [TxnRow] {
         let entry = self.kv.get(key)
         if kv.verb == .kvCheckNotExists {
             if entry != nil { throw .invalid("key \(quoted(key)) exists") }
@@ -206,7 +219,7 @@ extension Registry {
         }
         if kv.verb == .kvGetOrEmpty {
             let shown = entry ?? KVEntry(key: key, value: [], flags: kv.flags, session: kv.session)
-            return [LogTxnRow(shown, withValue: true)]
+            return [.key(shown, withValue: true)]
         }
         guard let entry else {
             if kv.verb == .kvCheckIndex { throw .invalid("failed to check index, key \(quoted(key)) doesn't exist") }
@@ -224,7 +237,7 @@ extension Registry {
                 "failed session check for key \(quoted(key)), current session "
                     + "\(quoted(entry.session)) != \(quoted(kv.session))")
         }
-        return [LogTxnRow(entry, withValue: kv.verb == .kvGet)]
+        return [.key(entry, withValue: kv.verb == .kvGet)]
     }
 }
 
@@ -233,7 +246,7 @@ extension Registry {
 extension Registry {
     private mutating func runNode(
         _ operation: LogTxnNode, _ context: inout ApplyContext
-    ) throws(CommandFailure) -> [LogTxnRow] {
+    ) throws(CommandFailure) -> [TxnRow] {
         var node = Node(operation.node)
         let name = quoted(node.name)
         let byID = self.nodesByID.get(foldedKey(node.id)).flatMap { self.nodes.get($0) }
@@ -241,14 +254,14 @@ extension Registry {
         switch operation.verb {
         case .rowGet:
             guard let found = node.id.isEmpty ? byName : byID else { throw .invalid("node \(name) doesn't exist") }
-            return [LogTxnRow(found)]
+            return [.node(found)]
         case .rowSet, .rowCas:
             guard !node.name.isEmpty else { throw .invalid("Must provide node and address") }
             if operation.verb == .rowCas, (byName?.modifyIndex ?? 0) != operation.index {
                 throw .invalid("failed to set node \(name), index is stale")
             }
             try self.ensureNode(&node, &context)
-            return [LogTxnRow(node)]
+            return [.node(node)]
         case .rowDelete:
             self.removeNode(node.name, &context)
             return []
@@ -264,7 +277,7 @@ extension Registry {
 
     private mutating func runService(
         _ operation: LogTxnService, _ context: inout ApplyContext
-    ) throws(CommandFailure) -> [LogTxnRow] {
+    ) throws(CommandFailure) -> [TxnRow] {
         var service = ServiceInstance(operation.service, node: operation.node)
         if service.id.isEmpty { service.id = service.name }
         let key = onNodeKey(operation.node, service.id)
@@ -273,14 +286,14 @@ extension Registry {
         switch operation.verb {
         case .rowGet:
             guard let existing else { throw .invalid("\(place) doesn't exist") }
-            return [LogTxnRow(existing)]
+            return [.service(existing)]
         case .rowSet, .rowCas:
             guard !service.name.isEmpty else { throw .invalid("Must provide service name with ID") }
             if operation.verb == .rowCas, (existing?.modifyIndex ?? 0) != operation.index {
                 throw .invalid("failed to set \(place), index is stale")
             }
             try self.ensureService(service, &context)
-            return self.services.get(key).map { [LogTxnRow($0)] } ?? []
+            return self.services.get(key).map { [.service($0)] } ?? []
         case .rowDelete:
             self.removeService(service.id, on: operation.node, &context)
             return []
@@ -296,7 +309,7 @@ extension Registry {
 
     private mutating func runCheck(
         _ operation: LogTxnCheck, _ context: inout ApplyContext
-    ) throws(CommandFailure) -> [LogTxnRow] {
+    ) throws(CommandFailure) -> [TxnRow] {
         let check = try HealthCheck(operation.check, at: context.index)
         let key = checkKey(check.node, check.id)
         let existing = self.checks.get(key)
@@ -304,13 +317,13 @@ extension Registry {
         switch operation.verb {
         case .rowGet:
             guard let existing else { throw .invalid("\(place) doesn't exist") }
-            return [LogTxnRow(existing)]
+            return [.check(existing)]
         case .rowSet, .rowCas:
             if operation.verb == .rowCas, (existing?.modifyIndex ?? 0) != operation.index {
                 throw .invalid("failed to set \(place), index is stale")
             }
             try self.ensureCheck(check, &context)
-            return self.checks.get(key).map { [LogTxnRow($0)] } ?? []
+            return self.checks.get(key).map { [.check($0)] } ?? []
         case .rowDelete:
             self.removeCheck(check.id, on: check.node, &context)
             return []

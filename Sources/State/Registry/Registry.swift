@@ -108,8 +108,9 @@ extension Registry {
     /// A command that can't be carried out changes nothing, and its result says why. A thrown error means that this
     /// server does not understand the entry, or that its state differs from the cluster's. The server must then stop,
     /// and this value must not be used again.
+    /// - Parameter isAwaited: false if nobody reads the result. It may then lack its rows. The state is the same.
     public mutating func apply(
-        _ envelope: LogEnvelope, at index: LogIndex, term: Term
+        _ envelope: LogEnvelope, at index: LogIndex, term: Term, isAwaited: Bool = true
     ) throws(RegistryError) -> Applied {
         guard envelope.format == Self.envelopeFormat else { throw .unknownFormat(envelope.format, index) }
         guard let kind = envelope.command.kind else { throw .unknownCommand("a command", index) }
@@ -117,6 +118,7 @@ extension Registry {
         self.newestWallTime = max(self.newestWallTime, envelope.wallTimeNs)
         self.raiseIndexes(for: kind)
         var context = ApplyContext(index: self.shownIndex, now: envelope.wallTimeNs)
+        if !isAwaited, case .txn = kind { context.skipsLargeResult = true }
         let before = self.watchedHashes
         let asked = RequestIdentity(envelope)
         var result: LogResult
@@ -137,7 +139,7 @@ extension Registry {
             wasDuplicate = true
             try self.settle(asked, fresh: nil, context)
         case .forgotten:
-            result = .failure(.failureResultForgotten, "the result of this request is no longer kept")
+            result = .forgotten
             result.index = context.index
             wasDuplicate = true
             try self.settle(asked, fresh: nil, context)
@@ -165,6 +167,34 @@ extension Registry {
             guard let kind = command.kind, (try? self.run(kind, &context)) != nil else { return false }
         }
         return true
+    }
+
+    /// The result that a request would get in this state. Nil if it would change a row.
+    /// - Parameter isShown: which keys a transaction returns.
+    public func resultWithoutChange(of envelope: LogEnvelope, showing isShown: @escaping (ByteKey) -> Bool)
+        -> LogResult?
+    {
+        if case .known(let earlier) = self.recall(RequestIdentity(envelope)) { return earlier }
+        var result: LogResult = .forgotten
+        let runs: Bool = !self.hasHeard(envelope)
+        if runs, case .txn(let txn)? = envelope.command.kind {
+            guard let answer = self.queryIgnoringUnknownSessions(txn, showing: isShown) else { return nil }
+            result.kind = .txn(answer)
+        } else if runs {
+            var copy: Registry = self
+            var context = ApplyContext(index: self.shownIndex + 1, now: self.newestWallTime)
+            guard let kind = envelope.command.kind, let fresh = try? copy.run(kind, &context),
+                copy.hashes == self.hashes
+            else { return nil }
+            result = fresh
+        }
+        result.index = self.shownIndex
+        return result
+    }
+
+    /// True if the request's number is used up, so that its command would not run.
+    public func hasHeard(_ envelope: LogEnvelope) -> Bool {
+        if case .unheard = self.recall(RequestIdentity(envelope)) { false } else { true }
     }
 
     private mutating func advance(to index: LogIndex, _ term: Term) {
@@ -270,6 +300,10 @@ extension Registry {
 }
 
 extension LogResult {
+    static var forgotten: LogResult {
+        .failure(.failureResultForgotten, "the result of this request is no longer kept")
+    }
+
     static func ok(_ value: Bool) -> LogResult {
         var result = LogResult()
         result.kind = .ok(value)

@@ -1,8 +1,19 @@
+import FoundationEssentials
+import PersistentMap
 import Protocol
 import SwiftProtobuf
 import Units
 
+/// A stored row that an operation returns.
+enum TxnRow {
+    case key(KVEntry, withValue: Bool)
+    case node(Node)
+    case service(ServiceInstance)
+    case check(HealthCheck)
+}
+
 /// Collects the results of one transaction, up to a limit. 128 operations could otherwise copy the whole state 128 times.
+/// Keys are only measured. They are copied when somebody asks for `answer`.
 struct TxnResults {
     /// The size limit of the results, in bytes. The results must fit into one message between two servers, which has at
     /// most 16 MiB.
@@ -11,7 +22,33 @@ struct TxnResults {
     /// beyond the limit have more than 15 MiB × 4 / 128 = 480 KiB, and no version has ever kept them in the state.
     private static let row = 128
 
-    private(set) var answer = LogTxnResult()
+    private enum Part {
+        case row(LogTxnRow)
+        case key(KVEntry, withValue: Bool)
+        case keys(ArraySlice<KVEntry>)
+        /// With the table as it was at that operation.
+        case tree(ByteKey, HashedTable<ByteKey, KVEntry>)
+    }
+
+    private struct Size {
+        /// What counts towards the limit.
+        var counted: Int = 0
+        /// The encoding has at least this many bytes.
+        var encoded: Int = 0
+
+        mutating func add(_ entry: borrowing KVEntry, withValue: Bool = true) {
+            let content: Int = entry.key.count + (withValue ? entry.value.count : 0)
+            self.counted += TxnResults.row + content
+            // The row, the pair and each index that is not zero have a tag and at least one more byte.
+            self.encoded += 4 + content + (entry.createIndex > 0 ? 2 : 0) + (entry.modifyIndex > 0 ? 2 : 0)
+        }
+    }
+
+    private var parts: [Part] = []
+    private(set) var errors: [LogTxnError] = []
+    private var leastEncodedBytes: Int = 0
+    /// The trees that were measured since the last operation of another kind.
+    private var treeSizes: [ByteKey: Size] = [:]
     private var room = Self.largest
     private var roomForErrors = Self.largest
     /// Set for a transaction that only reads: which keys it shows.
@@ -33,28 +70,76 @@ struct TxnResults {
     }
 
     /// True when rows were left out. Errors replace all rows, so they come first.
-    var isTooLarge: Bool { self.room < 0 && self.answer.errors.isEmpty }
+    var isTooLarge: Bool { self.room < 0 && self.errors.isEmpty }
 
-    private var takesRows: Bool { self.room >= 0 && self.answer.errors.isEmpty }
+    /// True if the state certainly does not keep these results for a repeated request.
+    var isTooLargeToKeep: Bool { self.takesRows && self.leastEncodedBytes > Registry.largestKeptResult.rawValue }
 
-    mutating func add(_ row: LogTxnRow) {
-        guard self.takesRows else { return }
-        if case .kv(let pair) = row.kind {
-            if self.isShown?(ByteKey(pair.key.array)) == false { return }
-            self.room -= Self.row + pair.key.count + pair.value.count
-        } else {
-            self.room -= Self.row + ((try? row.serializedBytes() as [UInt8])?.count ?? 0)
+    private var takesRows: Bool { self.room >= 0 && self.errors.isEmpty }
+
+    func answer(withRows: Bool = true) -> LogTxnResult {
+        if self.isTooLarge { return .tooLarge }
+        var answer = LogTxnResult()
+        answer.errors = self.errors
+        guard withRows, self.takesRows else { return answer }
+        // Equal trees share the memory of their keys and values.
+        var built: [ByteKey: (hash: UInt128, rows: Range<Int>)] = [:]
+        for part in self.parts {
+            switch part {
+            case .row(let row): answer.rows.append(row)
+            case .key(let entry, let withValue): answer.rows.append(LogTxnRow(entry, withValue: withValue))
+            case .keys(let entries): for entry in entries { answer.rows.append(LogTxnRow(entry, withValue: true)) }
+            case .tree(let prefix, let table):
+                if let earlier = built[prefix], earlier.hash == table.hash {
+                    let rows: [LogTxnRow] = Array(answer.rows[earlier.rows])
+                    answer.rows += rows
+                    continue
+                }
+                let start: Int = answer.rows.count
+                defer { built[prefix] = (table.hash, start..<answer.rows.count) }
+                table.forEach(prefix: prefix) { _, entry in
+                    answer.rows.append(LogTxnRow(entry, withValue: true))
+                    return true
+                }
+            }
         }
-        if self.room < 0 { self.answer.rows = [] } else { self.answer.rows.append(row) }
+        return answer
+    }
+
+    /// Call this for each operation but `get-tree` that succeeds, also for one without rows.
+    mutating func add(_ rows: [TxnRow]) {
+        if !self.treeSizes.isEmpty { self.treeSizes = [:] }
+        for row in rows where self.takesRows {
+            switch row {
+            case .key(let entry, let withValue):
+                if self.isShown?(entry.key) == false { continue }
+                var size = Size()
+                size.add(entry, withValue: withValue)
+                self.add(.key(entry, withValue: withValue), size)
+            case .node(let node): self.add(LogTxnRow(node))
+            case .service(let service): self.add(LogTxnRow(service))
+            case .check(let check): self.add(LogTxnRow(check))
+            }
+        }
+    }
+
+    private mutating func add(_ row: LogTxnRow) {
+        let bytes: Int = (try? row.serializedBytes() as [UInt8])?.count ?? 0
+        self.add(.row(row), Size(counted: Self.row + bytes, encoded: bytes))
+    }
+
+    private mutating func add(_ part: Part, _ size: Size) {
+        self.room -= size.counted
+        self.leastEncodedBytes += size.encoded
+        self.parts.append(part)
     }
 
     mutating func addTree(_ prefix: ByteKey, of registry: Registry) {
         guard self.takesRows else { return }
         guard let isShown = self.isShown else {
-            return registry.kv.forEach(prefix: prefix) { _, entry in
-                self.add(LogTxnRow(entry, withValue: true))
-                return self.takesRows
-            }
+            let size: Size = self.treeSizes[prefix] ?? self.measure(prefix, in: registry)
+            self.treeSizes[prefix] = size
+            return self.add(.tree(prefix, registry.kv), size)
         }
         // Each key is looked at once, also if the caller may see none of them.
         let outermost = self.prefixes.first { prefix.hasPrefix($0) } ?? prefix
@@ -63,15 +148,32 @@ struct TxnResults {
             self.room += shown.reduce(0) { $0 + Self.row + $1.key.count + $1.value.count }
             self.trees[outermost] = shown
         }
-        for entry in self.trees[outermost] ?? [] where self.takesRows && entry.key.hasPrefix(prefix) {
-            self.add(LogTxnRow(entry, withValue: true))
+        let entries: ArraySlice<KVEntry> = Self.entries(below: prefix, in: self.trees[outermost] ?? [])
+        self.add(.keys(entries), entries.reduce(into: Size()) { $0.add($1) })
+    }
+
+    /// Stops at the limit.
+    private func measure(_ prefix: ByteKey, in registry: Registry) -> Size {
+        var size = Size()
+        registry.kv.forEach(prefix: prefix) { _, entry in
+            size.add(entry)
+            return size.counted <= self.room
         }
+        return size
+    }
+
+    private static func entries(below prefix: ByteKey, in sorted: [KVEntry]) -> ArraySlice<KVEntry> {
+        var (low, high): (Int, Int) = (0, sorted.count)
+        while low < high {
+            let middle: Int = (low + high) / 2
+            if sorted[middle].key < prefix { low = middle + 1 } else { high = middle }
+        }
+        return sorted[low...].prefix { $0.key.hasPrefix(prefix) }
     }
 
     /// The text of an error may quote a stored row. Texts beyond the limit are left out.
     mutating func fail(_ position: Int, _ text: String) {
-        self.answer.rows = []
-        self.answer.errors.append(LogTxnError(position, self.roomForErrors < 0 ? "(too many errors)" : text))
+        self.errors.append(LogTxnError(position, self.roomForErrors < 0 ? "(too many errors)" : text))
         self.roomForErrors -= text.utf8.count
     }
 }

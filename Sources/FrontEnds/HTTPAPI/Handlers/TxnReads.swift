@@ -14,7 +14,7 @@ extension LogTxn {
         var txn = self
         for (position, operation) in self.ops.enumerated() {
             guard case .kv(let kv)? = operation.kind, kv.verb == .kvGet,
-                !ByteKey([UInt8](kv.key)).isVisible(to: caller)
+                !ByteKey(kv.key.array).isVisible(to: caller)
             else { continue }
             txn.ops[position].kv.verb = .kvGetOrEmpty
         }

@@ -1,0 +1,62 @@
+import Protocol
+import Registry
+import Testing
+import Units
+
+struct ApplyCostTests {
+    private func txn(_ operations: [LogTxnOp]) -> LogCommand.OneOf_Kind {
+        var txn = LogTxn()
+        txn.ops = operations
+        return .txn(txn)
+    }
+
+    /// The sizes cross the limit for kept results byte by byte.
+    @Test(arguments: [3, Registry.boundedLevel]) func theStateIsTheSameIfNobodyAwaitsTheResult(level: UInt32) throws {
+        var skipped: Set<Bool> = []
+        for bytes in Array(262_050...262_150) + [1, 16 << 20] {
+            var world = World()
+            var set = LogSetFeatureLevel()
+            set.level = level
+            try world.run(.setFeatureLevel(set))
+            try world.put("a/1", String(repeating: "x", count: bytes))
+            let envelope = world.envelope(
+                self.txn([Make.kv(.kvSet, "a/2", "1"), Make.kv(.kvGetTree, "a/")]), client: 7, sequence: 1)
+            var follower = world.registry
+            try world.apply(envelope)
+            let applied = try follower.apply(envelope, at: LogIndex(world.index), term: Term(1), isAwaited: false)
+            #expect(follower.hashes == world.registry.hashes, "\(bytes)")
+            skipped.insert(applied.result.txn.rows.count < world.last.txn.rows.count)
+        }
+        #expect(skipped == [false, true])
+    }
+
+    @Test func eachTreeShowsTheKeysAsTheyWereAtItsOperation() throws {
+        var world = World()
+        try world.put("a/1", "old")
+        let tree = Make.kv(.kvGetTree, "a/")
+        let result = try world.run(
+            self.txn([tree, Make.kv(.kvSet, "a/1", "new"), tree, Make.kv(.kvDelete, "a/1"), tree]))
+        #expect(result.txn.rows.map { String(decoding: $0.kv.value, as: UTF8.self) } == ["old", "", "new"])
+        try world.put("a/1", String(repeating: "x", count: 8 << 20))
+        #expect(try world.run(self.txn([tree, tree])).txn.isTooLarge)
+        #expect(try world.run(self.txn([tree, Make.kv(.kvDelete, "a/1"), tree])).txn.rows.count == 1)
+    }
+
+    @Test func aSmallCommandCostsTheStoredRowsThatItVisits() throws {
+        var world = World()
+        for number in 0..<200 { try world.put("a/\(number)", "1") }
+        try world.register(service: Make.service("web"), checks: (0..<300).map { Make.check("c\($0)", service: "web") })
+        func cost(_ kind: LogCommand.OneOf_Kind) -> Int {
+            var command = LogCommand()
+            command.kind = kind
+            return world.registry.cost(of: command, upTo: 1000)
+        }
+        #expect(cost(self.txn([Make.kv(.kvSet, "a/1", "2"), Make.kv(.kvGet, "a/1")])) == 0)
+        #expect(cost(self.txn([Make.kv(.kvDeleteTree, "a/")])) == 200)
+        #expect(cost(self.txn(Array(repeating: Make.kv(.kvGetTree, "a/"), count: 128))) == 1000)
+        #expect(cost(.register(Make.register(node: "n1", service: Make.service("web"), checks: []))) == 0)
+        #expect(
+            cost(.register(Make.register(node: "n1", service: Make.service("web", tags: ["new"]), checks: []))) == 300)
+        #expect(cost(.register(Make.register(node: "n1", service: nil, checks: [Make.check("own")]))) == 301)
+    }
+}
