@@ -32,13 +32,10 @@ extension Replica {
     /// Call it only on a leader that has applied an entry of its term. All later commands are in `proposals` then.
     mutating func refusal(of envelope: LogEnvelope, by condition: any ProposalCondition) -> RefusalReason? {
         // The sender tries again.
-        guard var registry = self.stateAfterProposals() else { return .notLeader(nil) }
+        guard let registry = self.stateAfterProposals() else { return .notLeader(nil) }
         guard let text = condition.refusal(of: envelope, in: registry) else { return nil }
         // A repeated request changes nothing. It must get its first result, whoever has the rows now.
-        var trial = envelope
-        (trial.format, trial.wallTimeNs) = (Self.envelopeFormat, registry.newestWallTime)
-        let applied = try? registry.apply(trial, at: registry.appliedIndex.next, term: self.raft.term)
-        return applied?.wasDuplicate == true ? nil : .forbidden(text)
+        return registry.hasHeard(envelope) ? nil : .forbidden(text)
     }
 
     /// Nil while a restore is about to replace the state, because a second copy of that could be too large.
@@ -53,7 +50,9 @@ extension Replica {
             case .restoreBegin, .restoreChunk: state.registry.applyEmpty(at: proposal.index, term: proposal.term)
             default:
                 // An entry that can't be applied stops this server as soon as it is committed.
-                guard (try? state.registry.apply(proposal.envelope, at: proposal.index, term: proposal.term)) != nil
+                guard
+                    (try? state.registry.apply(
+                        proposal.envelope, at: proposal.index, term: proposal.term, isAwaited: false)) != nil
                 else { return nil }
             }
         }

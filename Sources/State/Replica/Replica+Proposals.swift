@@ -77,6 +77,7 @@ extension Replica {
                 self.registry.applyEmpty(at: entry.index, term: entry.term)
             case .command(let bytes):
                 self.bytesSinceSnapshot += UInt64(bytes.count)
+                self.logSizes.add(bytes.count, at: entry.index)
                 guard let applied = self.apply(bytes, of: entry, pending: pending, into: &directives) else { return }
                 let isStampedHere = self.isLeader && entry.term == self.raft.term
                 if !isStampedHere { self.clock.learn(self.registry.newestWallTime, at: now) }
@@ -98,7 +99,8 @@ extension Replica {
                         + "\(Self.envelopeFormat): run the version that wrote it, or a newer one", into: &directives)
                 return nil
             }
-            let applied = try self.registry.apply(envelope, at: entry.index, term: entry.term)
+            let applied = try self.registry.apply(
+                envelope, at: entry.index, term: entry.term, isAwaited: pending != nil)
             if !applied.changes.isEmpty {
                 self.changes.append(
                     LoggedChanges(

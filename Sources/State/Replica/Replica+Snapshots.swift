@@ -4,7 +4,10 @@ import Units
 
 extension Replica {
     mutating func snapshotIfDue(into directives: inout [ReplicaDirective]) {
-        guard self.registry.appliedIndex >= self.snapshotRetryAt else { return }
+        guard
+            self.registry.appliedIndex >= self.snapshotRetryAt
+                || self.bytesSinceSnapshot >= UInt64(self.settings.snapshotThresholdBytes.rawValue)
+        else { return }
         let entries = self.registry.appliedIndex.distance(from: self.snapshotIndex)
         if self.settings.snapshotIsDue(
             entries: entries, bytes: self.bytesSinceSnapshot, rows: self.registry.rowCount,
@@ -45,7 +48,10 @@ extension Replica {
         self.snapshotBytes = meta.totalBytes
         let trailing = UInt64(self.settings.trailingLogs)
         let usual = LogIndex(meta.index.rawValue > trailing ? meta.index.rawValue - trailing : 0)
-        let through = max(usual, min(self.droppedThrough, meta.index))
+        let bySize: LogIndex = self.logSizes.cut(
+            keeping: self.settings.trailingBytes(snapshotBytes: meta.totalBytes), upTo: meta.index)
+        let through = max(usual, bySize, min(self.droppedThrough, meta.index))
+        self.logSizes.remove(through: through)
         self.raftStep(.snapshotTaken(meta: meta, compactedTo: through), at: now, into: &directives)
         if through > .zero { directives.append(.compact(through: through)) }
     }

@@ -21,6 +21,7 @@ public struct Replica: Sendable {
     /// The envelope of the proposal that Raft is handling right now.
     public var proposing: LogEnvelope?
     public var foreseen: ForeseenState?
+    public var costly = CostlyProposals()
     public var reads = Deque<PendingRead>()
     public var snapshotInProgress = false
     /// True from `.rewriteSnapshot` until that snapshot begins.
@@ -32,6 +33,7 @@ public struct Replica: Sendable {
     /// The size of all payloads that were applied since the last snapshot began, and the size of that snapshot, in bytes.
     public var bytesSinceSnapshot: UInt64 = 0
     public var snapshotBytes: UInt64 = 0
+    public var logSizes = LogSizes()
     /// When the last snapshot began or arrived. Before the first one, this is the start.
     public var snapshotAt: Instant
     public var duties: LeaderDuties?
@@ -134,9 +136,9 @@ public struct Replica: Sendable {
         case .diskFull(let full):
             self.raftStep(.diskFull(full), at: now, into: &directives)
         case .propose(let token, let envelope):
-            self.propose(envelope, token: token, at: now, wallTime: wallTime, into: &directives)
+            self.admit(envelope, token: token, at: now, wallTime: wallTime, into: &directives)
         case .proposeIf(let condition, let token, let envelope):
-            self.propose(envelope, if: condition, token: token, at: now, wallTime: wallTime, into: &directives)
+            self.admit(envelope, if: condition, token: token, at: now, wallTime: wallTime, into: &directives)
         case .read(let token):
             self.raftStep(.readIndex(token: token), at: now, into: &directives)
         case .renewSession(let token, let id):
@@ -163,6 +165,7 @@ public struct Replica: Sendable {
     /// Emits the result of the preceding steps: one append for each peer, one batch to persist, one publication.
     public mutating func flush(at now: Instant, wallTime: UInt64, into directives: inout [ReplicaDirective]) {
         if self.halted { return }
+        if self.costly.isActive { self.proposeCostly(at: now, wallTime: wallTime, into: &directives) }
         self.scratch.removeAll(keepingCapacity: true)
         var emitted = self.scratch
         self.raft.flush(at: now, into: &emitted)

@@ -50,6 +50,12 @@ public struct ReplicaSettings: Sendable, Equatable {
             || bytes >= max(UInt64(self.snapshotThresholdBytes.rawValue), snapshotBytes)
     }
 
+    /// The size of the entries that stay behind a snapshot: 8 KiB for each of `trailingLogs`, which is 80 MiB by default.
+    /// A larger snapshot allows its own size, because sending it would cost more than sending the entries.
+    func trailingBytes(snapshotBytes: UInt64) -> UInt64 {
+        max(UInt64(min(self.trailingLogs, 1 << 40)) * 8192, snapshotBytes)
+    }
+
     /// The first invalid setting, with its name; nil when all settings are valid.
     public var complaint: String? {
         if let complaint = self.raft.complaint { return complaint }

@@ -350,6 +350,17 @@ import Units
         #expect(cluster.replicas[cluster.ids[0]]?.raft.firstIndex ?? .zero > LogIndex(30))
     }
 
+    @Test func theLogIsBoundedInBytes() throws {
+        var settings = ReplicaSettings()
+        (settings.snapshotThresholdBytes, settings.trailingLogs) = (.mebibytes(4), 400)
+        let cluster = ReplicaCluster(servers: 1, settings: settings)
+        cluster.electLeader()
+        for _ in 0..<20 { cluster.propose(cluster.put("k", String(repeating: "x", count: 1 << 20))) }
+        let replica = try #require(cluster.replicas[cluster.ids[0]])
+        #expect(cluster.snapshots.count == 5)
+        #expect(replica.snapshotIndex.next.distance(from: replica.raft.firstIndex) == 3)
+    }
+
     @Test func aSnapshotThatCouldNotBeWrittenIsNotTriedAgainWithEachEntry() {
         var settings = ReplicaSettings()
         settings.snapshotThreshold = 160
