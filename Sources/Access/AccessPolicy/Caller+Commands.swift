@@ -76,6 +76,12 @@ extension LogCommand {
         CommandNeeds.of(self, in: registry, from: ofServer ? .server : .agent).isEmpty
     }
 
+    /// False if anybody may send the command, because it meets nothing that it could change.
+    public func needsWritePermission(in registry: Registry) -> Bool {
+        if case .register(let register)? = self.kind, register.hasService { return true }
+        return CommandNeeds.of(self, in: registry).contains { $0.question.action == .write }
+    }
+
     /// False if the command itself names everything that it needs a right for.
     fileprivate var replacesOwnedRows: Bool {
         switch self.kind {
