@@ -6,6 +6,7 @@ The node heals, or it stops with the file's name and a command after which it he
 that don't depend on each other.
 """
 
+import contextlib
 import dataclasses
 import itertools
 import json
@@ -151,7 +152,13 @@ def victims(cluster: Cluster, envoy):
 def originals(victims):
     """For files that a node does not write again by itself."""
     files = [path for node in victims for path in node.data.rglob("*") if path.is_file()]
-    return {path: path.read_bytes() for path in files if path.stat().st_size < 1 << 20}
+    found = {}
+    for path in files:
+        # The server runs, and removes an old snapshot when it has made the next.
+        with contextlib.suppress(FileNotFoundError):
+            if path.stat().st_size < 1 << 20:
+                found[path] = path.read_bytes()
+    return found
 
 
 def test_each_file_has_a_row(victims):
