@@ -75,7 +75,17 @@ struct CatalogPlanTests {
     /// Its agent lacks `node:write`, so the node has no metadata.
     @Test(arguments: [true, false]) func onlyANodeWithAnAgentWaitsForOneOfSerai(hasAgent: Bool) throws {
         let consul = try self.consul(hasAgent ? ["serfHealth"] : [])
-        let serai = self.mirrored(self.plan(consul, Registry(), hasMoved: false), over: Registry())
+        // The mirror lifts the indexes before it copies the catalog.
+        var begun = Registry()
+        let first: [LogCommand] = [
+            .with { $0.setFeatureLevel.level = Registry.copiesLevel }, .with { $0.copy.indexFloor = 100_000_000 },
+        ]
+        for command in first {
+            var envelope = LogEnvelope()
+            (envelope.format, envelope.command) = (1, command)
+            _ = try begun.apply(envelope, at: begun.appliedIndex.next, term: Term(1))
+        }
+        let serai = self.mirrored(self.plan(consul, begun, hasMoved: false), over: begun)
         #expect(NameHolder(of: "m", askedBy: NodeID(1), in: serai) == (hasAgent ? .consulAgent : .byHand))
     }
 

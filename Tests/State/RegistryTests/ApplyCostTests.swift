@@ -32,6 +32,9 @@ struct ApplyCostTests {
 
     @Test func eachTreeShowsTheKeysAsTheyWereAtItsOperation() throws {
         var world = World()
+        var set = LogSetFeatureLevel()
+        set.level = Registry.boundedLevel
+        try world.run(.setFeatureLevel(set))
         try world.put("a/1", "old")
         let tree = Make.kv(.kvGetTree, "a/")
         let result = try world.run(
