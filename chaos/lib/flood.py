@@ -58,7 +58,7 @@ class Volley:
 
 
 UNKNOWN_SESSION = {"Session": {"Verb": "delete", "Session": {"ID": str(uuid.uuid4())}}}
-TREES = [operation("set", "flood/x")] + [operation("get-tree", "hidden/")] * 63
+TREES = [operation("set", "flood/x")] + [operation("get-tree", "hidden/")] * 60
 VOLLEYS = {
     "filters on hidden rows": Volley(f"agent/checks?index=1&filter={FILTER}", 4, "none", patience=2),
     "filters": Volley(f"health/checks/flooded?filter={FILTER}", 4, patience=2),
