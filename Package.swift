@@ -147,6 +147,10 @@ let modules: [Module] = [
         imports: ["Cryptography", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates"]),
     // features
     Module(
+        path: "Operations/Fairness", imports: ["Units", "AccessPolicy", "Threads", "ClusterAPI"],
+        products: [nioCore, deque],
+        testProducts: [nioPosix]),
+    Module(
         path: "Access/Audit", imports: ["Cryptography", "Units", "JSON", "Threads", "ClusterAPI", "Files"],
         products: [logging]),
     Module(
@@ -279,7 +283,7 @@ let modules: [Module] = [
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "Filter", "Protocol", "Registry", "CatalogFilters", "MeshPolicy",
             "PreparedQueries", "AccessPolicy", "Threads", "Certificates", "Sockets", "ClusterAPI", "Audit",
-            "Authentication", "LocalAgent", "Gzip", "Files",
+            "Authentication", "LocalAgent", "Gzip", "Files", "Pattern", "Fairness",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioHTTP2, hpack, nioSSL, nioTLS, logging, protobuf],
         testImports: ["APIFixtures", "AllRoutes", "CZlib", "Cryptography"],
@@ -302,14 +306,15 @@ let modules: [Module] = [
         path: "FrontEnds/AgentRoutes",
         imports: [
             "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "Registry", "MeshPolicy", "AccessPolicy",
-            "ClusterAPI", "LocalAgent", "HTTPAPI", "CatalogFilters", "Certificates", "APIAnswers",
+            "ClusterAPI", "LocalAgent", "HTTPAPI", "CatalogFilters", "Certificates", "APIAnswers", "Threads",
+            "Fairness",
         ],
         products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"], optimized: false),
     Module(
         path: "FrontEnds/MeshRoutes",
         imports: [
             "Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Cryptography",
-            "Certificates", "ClusterAPI", "MeshCA", "VaultCA", "LocalAgent", "HTTPAPI", "APIAnswers",
+            "Certificates", "ClusterAPI", "MeshCA", "VaultCA", "LocalAgent", "HTTPAPI", "APIAnswers", "Threads",
         ],
         products: [nioCore, nioSSL, logging], testImports: ["APIFixtures"], optimized: false),
     Module(
@@ -358,13 +363,13 @@ let modules: [Module] = [
         ],
         testImports: [
             "APIFixtures", "Authentication", "ClusterAPI", "Compatibility", "JSON", "PreparedQueries", "Protocol",
-            "Registry", "Units",
+            "Registry", "Units", "Threads", "Fairness",
         ], testProducts: [logging], optimized: false),
     Module(
         path: "FrontEnds/DNSServer",
         imports: [
             "Units", "Protocol", "DNSCodec", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Threads",
-            "ClusterAPI", "Audit", "Authentication", "Sockets", "APIModel",
+            "ClusterAPI", "Audit", "Authentication", "Sockets", "APIModel", "Fairness",
         ],
         products: [nioCore, nioPosix, logging], testImports: ["APIModel", "Compatibility", "Certificates"]),
     // A program of its own, beside the agent.
@@ -381,7 +386,7 @@ let modules: [Module] = [
             "Replica",
             "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
             "DNSServer", "AWS", "Backups", "ServerDiscovery", "VaultCA", "AutoConfig", "ConsulTakeover", "Statsd",
-            "Sockets", "Files", "Raft",
+            "Sockets", "Files", "Raft", "Fairness",
         ], products: [nioCore, nioSSL], optimized: false),
     Module(
         path: "Program/Agent",
@@ -395,6 +400,7 @@ let modules: [Module] = [
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "ConsulGossip",
             "ConsulTakeover", "ConsulImport", "Migration", "Statsd", "Files", "Sockets", "APIModel", "RestorePreview",
+            "Fairness",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),

@@ -31,9 +31,12 @@ public struct AccessFixture: Sendable {
     }
 
     /// - Parameter isOpen: true while access control is off.
-    public init(isOpen: Bool = false, audit: AuditTrail? = nil, serverAudit: AuditTrail? = nil) {
+    public init(
+        isOpen: Bool = false, audit: AuditTrail? = nil, serverAudit: AuditTrail? = nil,
+        settings: HTTPAPISettings = HTTPAPISettings()
+    ) {
         let reset = ResetFile()
-        var settings = HTTPAPISettings()
+        var settings = settings
         settings.defaultPolicy = "deny"
         settings.bootstrapReset = BootstrapReset(read: { reset.value }, remove: { reset.value = nil })
         self.reset = reset

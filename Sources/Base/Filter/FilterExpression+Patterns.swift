@@ -9,6 +9,9 @@ extension FilterExpression {
         if size <= limit { return }
         throw .tooLarge("The patterns of a filter may have \(limit) instructions together, these have \(size)")
     }
+
+    /// The instructions of all patterns.
+    public var patternSize: Int { self.root.patternSize }
 }
 
 extension FilterNode {

@@ -1,3 +1,5 @@
+import Pattern
+
 /// A filter expression of Consul's API (see Consul's API documentation, "Filtering"). The grammar is that of go-bexpr
 /// 0.1.2, which Consul uses since 1.8. A schema defines the meaning of the selectors.
 public struct FilterExpression: Sendable {
@@ -63,6 +65,7 @@ public struct FilterMatch: Sendable {
     var comparison: Operator
     /// "" when the operator has no value.
     var value: String
+    var meter: WorkMeter?
 
     /// The format of a selector in error messages.
     static func name(_ selector: some Sequence<String>) -> String { goQuoted(selector.joined(separator: ".")) }

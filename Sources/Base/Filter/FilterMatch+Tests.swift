@@ -27,16 +27,16 @@ extension FilterMatch {
 
     func stringTest(_ depth: Int) throws(FilterError) -> @Sendable (String) -> Bool {
         try self.end(depth)
-        let value = self.value
+        let (value, meter): (String, WorkMeter?) = (self.value, self.meter)
         switch self.comparison {
         case .equal: return { same($0, value) }
         case .notEqual: return { !same($0, value) }
-        case .isIn: return { contains($0, value) }
-        case .notIn: return { !contains($0, value) }
+        case .isIn: return { contains($0, value, meter) }
+        case .notIn: return { !contains($0, value, meter) }
         case .matches, .notMatches:
             let pattern = try self.pattern()
             let isWanted = self.comparison == .matches
-            return { pattern.matches(in: $0) == isWanted }
+            return { pattern.matches(in: $0, meter: meter) == isWanted }
         case .isEmpty, .isNotEmpty: throw self.wrongOperator
         }
     }
@@ -88,12 +88,13 @@ extension FilterMatch {
 /// Compares bytes. `String` would treat "é" and "e" with a combining accent as equal.
 func same(_ left: String, _ right: String) -> Bool { left.utf8.elementsEqual(right.utf8) }
 
-func contains(_ text: String, _ part: String) -> Bool {
+func contains(_ text: String, _ part: String, _ meter: WorkMeter? = nil) -> Bool {
+    if meter?(text.utf8.count + part.utf8.count / 16) == false { return false }
     let text = Array(text.utf8)
     let part = Array(part.utf8)
     guard let first = part.first else { return true }
     guard part.count <= text.count else { return false }
     return (0...(text.count - part.count)).contains { start in
-        text[start] == first && text[start..<(start + part.count)].elementsEqual(part)
+        text[start] == first && meter?(part.count) != false && text[start..<(start + part.count)].elementsEqual(part)
     }
 }

@@ -7,8 +7,10 @@ public struct FilterSchema<Row: Sendable>: Sendable {
 
     public init(_ fields: [String: FilterField<Row>]) { self.fields = fields }
 
-    public func filter(_ expression: FilterExpression) throws(FilterError) -> RowFilter<Row> {
-        RowFilter(test: try self.test(expression.root))
+    public func filter(_ expression: FilterExpression, meter: WorkMeter? = nil) throws(FilterError) -> RowFilter<Row> {
+        let test: @Sendable (Row) -> Bool = try self.test(expression.root, meter)
+        guard let meter else { return RowFilter(test: test) }
+        return RowFilter { meter(1) && test($0) }
     }
 
     /// Makes the filter for an expression that gives rights. A comparison with something that the row lacks is neither
@@ -37,31 +39,35 @@ public struct FilterSchema<Row: Sendable>: Sendable {
         }
     }
 
-    private func test(_ node: FilterNode) throws(FilterError) -> @Sendable (Row) -> Bool {
+    private func test(_ node: FilterNode, _ meter: WorkMeter?) throws(FilterError) -> @Sendable (Row) -> Bool {
         switch node {
-        case .match(let match): return try self.test(match, at: 0)
+        case .match(var match):
+            match.meter = meter
+            return try self.test(match, at: 0)
         case .not(let inner):
-            let test = try self.test(inner)
+            let test = try self.test(inner, meter)
             return { !test($0) }
         case .all(let nodes):
-            let tests = try self.tests(nodes)
+            let tests = try self.tests(nodes, meter)
             return { row in tests.allSatisfy { $0(row) } }
         case .any(let nodes):
-            let tests = try self.tests(nodes)
+            let tests = try self.tests(nodes, meter)
             return { row in tests.contains { $0(row) } }
         }
     }
 
-    private func tests(_ nodes: [FilterNode]) throws(FilterError) -> [@Sendable (Row) -> Bool] {
+    private func tests(_ nodes: [FilterNode], _ meter: WorkMeter?) throws(FilterError) -> [@Sendable (Row) -> Bool] {
         var tests: [@Sendable (Row) -> Bool] = []
-        for node in nodes { tests.append(try self.test(node)) }
+        for node in nodes { tests.append(try self.test(node, meter)) }
         return tests
     }
 
     func test(_ match: FilterMatch, at depth: Int) throws(FilterError) -> @Sendable (Row) -> Bool {
         guard depth < match.selector.count else { throw match.wrongOperator }
         guard let field = self.fields[match.selector[depth]] else { throw match.unknown(depth) }
-        return try field.test(match, depth + 1)
+        let test: @Sendable (Row) -> Bool = try field.test(match, depth + 1)
+        guard let meter = match.meter else { return test }
+        return { meter(8) && test($0) }
     }
 }
 
@@ -117,7 +123,12 @@ public struct FilterField<Row: Sendable>: Sendable {
             try match.end(depth)
             let wanted = match.value
             return try match.containerTest(
-                isEmpty: { values($0).isEmpty }, holds: { row in values(row).contains { same($0, wanted) } })
+                isEmpty: { values($0).isEmpty },
+                holds: { [meter = match.meter] row in
+                    values(row).contains {
+                        meter?(2 + min($0.utf8.count, wanted.utf8.count)) != false && same($0, wanted)
+                    }
+                })
         }
     }
 

@@ -36,9 +36,9 @@ public struct Pattern: Sendable {
     }
 
     /// True when a part of `text` matches.
-    public func matches(in text: String) -> Bool {
+    public func matches(in text: String, meter: WorkMeter? = nil) -> Bool {
         var search = Search(self.program)
-        return search.finds(in: text)
+        return search.finds(in: text, meter: meter)
     }
 
     /// The leftmost match with its groups. If several matches begin there, the result is the one that Perl prefers.

@@ -35,7 +35,10 @@ struct ScalarClass: Sendable, Equatable {
     /// The set must be `ordered`. The time then hardly depends on its size.
     func contains(_ scalar: Unicode.Scalar) -> Bool {
         var isIn = self.holds(scalar)
-        if !isIn && self.folds {
+        if !isIn && self.folds && scalar.isASCII {
+            let isLetter: Bool = (0x61...0x7A).contains(scalar.value | 0x20)
+            isIn = isLetter && self.holds(Unicode.Scalar(UInt8(scalar.value ^ 0x20)))
+        } else if !isIn && self.folds {
             isIn =
                 single(scalar.properties.lowercaseMapping).map(self.holds) ?? false
                 || single(scalar.properties.uppercaseMapping).map(self.holds) ?? false

@@ -34,7 +34,10 @@ struct Search {
         self.following = PositionSet(capacity: program.instructions.count)
     }
 
-    mutating func finds(in text: String) -> Bool {
+    mutating func finds(in text: String, meter: WorkMeter? = nil) -> Bool {
+        // Making the sets counts, too.
+        var reported: Int = -16 - self.program.instructions.count / 8
+        defer { _ = meter?(self.steps - reported) }
         var scalars = text.unicodeScalars.makeIterator()
         var before: Unicode.Scalar?
         var after = scalars.next()
@@ -42,6 +45,11 @@ struct Search {
             // A match may begin at any position.
             if self.enter(0, before, after) { return true }
             guard let scalar = after else { return false }
+            // A class needs the tables of Unicode for such a scalar.
+            if !scalar.isASCII { reported -= 16 * min(self.current.dense.count, self.program.classes.count) }
+            if self.steps - reported > 4096, let meter, !meter(self.steps - exchange(&reported, with: self.steps)) {
+                return false
+            }
             before = scalar
             after = scalars.next()
             self.following.removeAll()

@@ -15,7 +15,7 @@ struct AgentCheckHandlers {
     let agent: any LocalAgentAPI
 
     func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let filter = try self.filter(request)
+        let filter = try request.filter(.check, namesOnlyMismatch: true)
         let state = await self.agent.state()
         let checks = state.checks
         return .json(request, capacity: checks.count * 320) { writer in
@@ -25,23 +25,11 @@ struct AgentCheckHandlers {
                     // Here, unlike in the catalog, a service's check needs no right for the node.
                     let need: AccessQuestion =
                         row.serviceName.isEmpty ? .read(.node, row.node) : .read(.service, row.serviceName)
-                    guard filter.admits(row), request.caller.permits(need) else { continue }
+                    guard request.caller.permits(need), filter.admits(row) else { continue }
                     writer.key(text: check.id)
                     writer.check(row)
                 }
             }
-        }
-    }
-
-    /// For a filter that does not match the fields of the rows, Consul returns only the reason here.
-    private func filter(_ request: APIRequest) throws(APIError) -> RowFilter<HealthCheck>? {
-        guard let text = request.query.first("filter"), !text.isEmpty else { return nil }
-        do throws(FilterError) {
-            return try FilterSchema.check.filter(try FilterExpression(ofRequest: text))
-        } catch .mismatch(let text) {
-            throw APIError(500, text)
-        } catch {
-            return try request.filter(.check)
         }
     }
 

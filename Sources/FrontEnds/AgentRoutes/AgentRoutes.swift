@@ -32,6 +32,8 @@ public struct AgentRoutes {
             Route(
                 .get, "/v1/agent/self", self.node.description, of: .agent, needs: .here(.read, .agent),
                 answeredBy: .thisNode),
+            Route(
+                .get, "/v1/agent/top", TopHandlers.top, of: .agent, needs: .here(.read, .agent), answeredBy: .thisNode),
             Route(.get, "/v1/agent/version", self.node.version, of: .agent, needs: .free, answeredBy: .thisNode),
             Route(
                 .get, "/v1/agent/members", self.node.members, of: .agent, needs: .byContent, lists: .all(.node),

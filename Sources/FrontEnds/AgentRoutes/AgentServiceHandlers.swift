@@ -7,6 +7,7 @@ import JSON
 import LocalAgent
 import NIOCore
 import Protocol
+import Threads
 import Units
 
 /// `/v1/agent/service…` and the local health routes (see Consul's API documentation, "Agent").
@@ -19,7 +20,7 @@ struct AgentServiceHandlers {
         return .json(request, capacity: services.count * 300) { writer in
             writer.object { writer in
                 for service in services
-                where filter.admits(service.row) && service.row.isVisible(to: request.caller) {
+                where service.row.isVisible(to: request.caller) && filter.admits(service.row) {
                     writer.key(text: service.id)
                     writer.agentService(service, datacenter: api.cluster.identity.datacenter)
                 }
@@ -38,8 +39,8 @@ struct AgentServiceHandlers {
         if let service = state.service(id) { try request.require(.read(.service, service.name)) }
         var current = try self.service(id, state, api)
         if !known.isEmpty && current.hash == known {
-            try api.startWaiting()
-            defer { api.endWaiting() }
+            let slot: Quota.Reservation = try api.startWaiting(request)
+            defer { withExtendedLifetime(slot) {} }
             while current.hash == known {
                 let left = deadline - .now
                 if left <= .zero || request.connection?.ending == .draining { break }

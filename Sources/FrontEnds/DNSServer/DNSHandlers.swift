@@ -1,3 +1,5 @@
+import ClusterAPI
+import Fairness
 import NIOCore
 import Threads
 
@@ -14,30 +16,35 @@ final class DatagramAnswerer: ChannelInboundHandler {
         var asked: NIOPacketInfo?
         /// How long to retry if the network is busy.
         var deadline: NIODeadline
+        let slot: Quota.Reservation
     }
 
     private let socket: DatagramSocket
-    private let limit: Int
+    private let accounts: Accounts
     private let answer: DNSAnswerer
     /// The questions without an answer, and the answers that were not sent yet.
-    private var pending = 0
+    private let pending: Quota
     /// The questions that have arrived together.
     private var burst = 0
     private var slowAnswers = SlowAnswers()
     private var leaving = CircularBuffer<Reply>()
 
     /// - Parameter socket: the socket of the channel.
-    init(_ socket: DatagramSocket, limit: Int, answer: @escaping DNSAnswerer) {
+    init(_ socket: DatagramSocket, limit: Int, accounts: Accounts, answer: @escaping DNSAnswerer) {
         self.socket = socket
-        self.limit = limit
+        self.pending = Quota(limit: limit)
+        self.accounts = accounts
         self.answer = answer
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let envelope = self.unwrapInboundIn(data)
         // Port 0 can't receive an answer.
-        guard self.pending < self.limit, envelope.remoteAddress.port != 0 else { return }
-        self.pending += 1
+        if envelope.remoteAddress.port == 0 { return }
+        let lane: Lane = self.accounts.noteQuestion(from: Optional(envelope.remoteAddress).bytes)
+        guard let slot = self.pending.reserve(for: lane.account.owner) else {
+            return lane.noteRefusal(by: .questions, at: SystemClock.now())
+        }
         let packet = Array(envelope.data.readableBytesView)
         let answer = self.answer
         let client = envelope.remoteAddress
@@ -48,7 +55,7 @@ final class DatagramAnswerer: ChannelInboundHandler {
             loop.run {
                 let (handler, context) = bound.value
                 handler.leaving.append(
-                    Reply(bytes: bytes, client: client, asked: asked, deadline: .now() + .seconds(1)))
+                    Reply(bytes: bytes, client: client, asked: asked, deadline: .now() + .seconds(1), slot: slot))
                 // If other answers already wait, this one is sent after them.
                 if handler.leaving.count == 1 { handler.send(context) }
             }
@@ -56,7 +63,7 @@ final class DatagramAnswerer: ChannelInboundHandler {
         self.burst += 1
         let began = NIODeadline.now()
         guard self.burst <= Self.ownShare, !self.slowAnswers.areExpected(at: began) else {
-            Task(operation: work)
+            Task(executorPreference: lane, operation: work)
             return
         }
         // Most questions wait for nothing, so they are answered when this returns.
@@ -87,7 +94,6 @@ final class DatagramAnswerer: ChannelInboundHandler {
                 return
             }
             self.leaving.removeFirst()
-            self.pending -= 1
         }
     }
 

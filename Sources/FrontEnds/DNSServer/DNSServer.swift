@@ -1,6 +1,7 @@
 import Audit
 import ClusterAPI
 import DNSCodec
+import Fairness
 import Logging
 import NIOCore
 import NIOPosix
@@ -27,6 +28,7 @@ public final class DNSServer: Sendable {
     private let group: any EventLoopGroup
     let logger: Logger
     let times: TimeSamples
+    let accounts: Accounts
     let seed: @Sendable () -> UInt64
     let wallTime: @Sendable () -> UInt32
     private let connections: Connections
@@ -56,8 +58,9 @@ public final class DNSServer: Sendable {
         token: @escaping @Sendable () -> String = { "" }, ownRows: @escaping OwnRows = { _, _ in nil },
         group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, logger: Logger,
         seed: @escaping @Sendable () -> UInt64, wallTime: @escaping @Sendable () -> UInt32,
-        times: TimeSamples = TimeSamples()
+        times: TimeSamples = TimeSamples(), accounts: Accounts = Accounts()
     ) {
+        self.accounts = accounts
         self.times = times
         var settings = settings
         settings.offersRecursion = !listener.recursion.recursors.isEmpty
@@ -163,12 +166,12 @@ public final class DNSServer: Sendable {
     private func bindUDP(port: Int) async throws -> any Channel {
         let limit = self.listener.maximumPendingQueries
         let socket = try DatagramSocket(boundTo: SocketAddress(ipAddress: self.listener.host, port: port))
-        return try await socket.channel(on: self.group) { [weak self] channel in
+        return try await socket.channel(on: self.group) { [weak self, accounts] channel in
             let options = channel.syncOptions
             try options?.setOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: 4096))
             try options?.setOption(.receivePacketInfo, value: socket.isForAllAddresses)
             try channel.pipeline.syncOperations.addHandler(
-                DatagramAnswerer(socket, limit: limit) { [weak self] packet, client in
+                DatagramAnswerer(socket, limit: limit, accounts: accounts) { [weak self] packet, client in
                     await self?.answer(packet: packet, overTCP: false, client: client.bytes) ?? []
                 })
         }
@@ -191,7 +194,7 @@ public final class DNSServer: Sendable {
                     try channel.pipeline.syncOperations.addHandlers(
                         StreamAnswerer(maximumQuerySize: listener.maximumQuerySize, idleTimeout: idle) {
                             [weak self] packet, client in
-                            await self?.answer(packet: packet, overTCP: true, client: client.bytes) ?? []
+                            await self?.answerInTurn(packet: packet, overTCP: true, client: client.bytes) ?? []
                         })
                 }
             }
@@ -201,23 +204,21 @@ public final class DNSServer: Sendable {
 
 /// The open connections, up to a limit.
 final class Connections: Sendable {
-    private let limit: Int
+    private let slots: Quota
     private let open = Mutex<[ObjectIdentifier: any Channel]>([:])
 
-    init(limit: Int) { self.limit = limit }
+    init(limit: Int) { self.slots = Quota(limit: limit) }
 
     /// Returns false if the limit is reached. An accepted connection is removed automatically when it closes.
     func enter(_ channel: any Channel) -> Bool {
         let key = ObjectIdentifier(channel)
-        let entered = self.open.withLock { open in
-            if open.count >= self.limit { return false }
-            open[key] = channel
-            return true
+        guard let slot = self.slots.reserve(for: Owner(address: channel.remoteAddress.bytes)) else { return false }
+        self.open.withLock { $0[key] = channel }
+        channel.closeFuture.whenComplete { _ in
+            self.open.withLock { $0[key] = nil }
+            _ = slot.resize(to: 0)
         }
-        if entered {
-            channel.closeFuture.whenComplete { [self] _ in _ = self.open.withLock { $0.removeValue(forKey: key) } }
-        }
-        return entered
+        return true
     }
 
     func closeAll() {

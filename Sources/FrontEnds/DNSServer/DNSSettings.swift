@@ -85,8 +85,9 @@ public struct DNSListenerSettings: Sendable, Equatable, CustomStringConvertible 
     /// 0 means any free port. UDP and TCP may then have different ports.
     public var port: Int
     /// The maximum number of simultaneous questions over UDP. Further ones are dropped, and their clients ask again.
-    public var maximumPendingQueries = 1024
-    public var maximumConnections = 512
+    /// One address may have half of them, and half of the connections.
+    public var maximumPendingQueries = 2048
+    public var maximumConnections = 1024
     /// A TCP connection is closed if no complete question arrives for this time (RFC 7766 §6.2.3).
     public var idleTimeout = Nanoseconds.seconds(10)
     /// The maximum size of a question over TCP, in bytes.

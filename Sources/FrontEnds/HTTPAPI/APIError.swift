@@ -32,6 +32,13 @@ public struct APIError: Error, Sendable, Equatable {
         return error
     }
 
+    /// The same error for a request whose body is not read.
+    var closing: APIError {
+        var error: APIError = self
+        error.closes = true
+        return error
+    }
+
     var response: APIResponse {
         var response = APIResponse.text(self.status, self.text)
         if let retryAfter = self.retryAfter { response.headers.append(("Retry-After", String(retryAfter))) }

@@ -96,10 +96,7 @@ public struct APIRequest: Sendable {
         headers.acceptsGzip = false
         if asAgent { agent.isAgent = true }
         var request = self
-        request.received = ReceivedRequest(
-            method, target, parts, headers, routes: self.received.routes, token: self.token, client: self.client,
-            agent: agent, began: self.began,
-            isAlwaysPretty: self.received.isAlwaysPretty)
+        request.received = ReceivedRequest(method, target, parts, headers, agent: agent, for: self.received)
         return request
     }
 

@@ -1,6 +1,7 @@
 import ClusterAPI
 import NIOCore
 import Protocol
+import Threads
 import Units
 
 /// The headers of a read that describe the state from which it was answered.
@@ -58,6 +59,8 @@ public struct APIResponse: Sendable {
     public var cached: CachedBody?
     /// Used instead of `body` when the body is too large for memory. It is sent in chunks.
     public var stream: BodyStream?
+    /// Counts a large body for its caller.
+    var reservation: Quota.Reservation?
     /// Not nil when there is no answer yet. The connection stores this until there is one.
     var parked: ParkedRead?
     /// True when this call could not produce an answer, see `APIRequest.onlyParks`.
@@ -107,6 +110,7 @@ public struct APIResponse: Sendable {
     ) -> APIResponse {
         var writer = JSONWriter(pretty: request.isPretty, capacity: capacity, limit: JSONLimit.answerBytes)
         write(&writer)
+        if let failure = request.received.budget?.failure { return failure.response }
         if writer.isTooLarge {
             return .text(413, "the answer is larger than \(JSONLimit.answerBytes) bytes: ask for less, or use ?filter")
         }

@@ -2,6 +2,7 @@ import AccessPolicy
 import Audit
 import Authentication
 import ClusterAPI
+import Fairness
 import LocalAgent
 import Logging
 import NIOCore
@@ -41,14 +42,21 @@ public final class HTTPAPI: Sendable {
     let heldAnswers: HeldAnswers = HeldAnswers()
     let clients: ClientConnections
     let exposedTokens = Mutex(ExposedTokens())
-    /// The number of requests that wait for a change.
-    private let waiting = Atomic<Int>(0)
+    public let accounts: Accounts
+    public let rateLimiter: RateLimiter
+    let limitWarnings = Rarely()
+    /// The requests that wait here for a change.
+    let waits: Quota
+    /// The connections and streams whose request has left the fast paths, and may wait here or at a server.
+    let busyConnections: Quota
+    /// Those of them that need a file. One caller gets 65 % of the files, and HTTP as a whole 75 %.
+    let busySockets = Quota(limit: FileReserve.limit / 10 * 13)
 
     /// `settings` must be valid.
     public init(
         cluster: any NodeAPI, routes: RouteTable, settings: HTTPAPISettings = HTTPAPISettings(),
         callers: any CallerDirectory = NoAccessControl(), audit: AuditTrail? = nil, relay: (any Relay)? = nil,
-        logger: Logger, surroundings: ClusterSurroundings = .process
+        accounts: Accounts = Accounts(), logger: Logger, surroundings: ClusterSurroundings = .process
     ) {
         self.cluster = cluster
         self.answerer = cluster.answerer
@@ -63,6 +71,10 @@ public final class HTTPAPI: Sendable {
         self.surroundings = surroundings
         self.startedAt = surroundings.now()
         self.routes = routes
+        self.accounts = accounts
+        self.rateLimiter = RateLimiter(settings.rates)
+        self.waits = Quota(limit: settings.maximumWaiting)
+        self.busyConnections = Quota(limit: settings.maximumConnections)
         self.requestTimes = RequestTimes(routes)
         self.answerCache = AnswerCache(limit: settings.answerCacheSize)
         self.receivedBodies = ReceivedBodies(limit: ByteCount(settings.answerCacheSize.rawValue / 4))
@@ -120,23 +132,16 @@ public final class HTTPAPI: Sendable {
                 Metric(kind: .counter, name: "serai.http.\(part.name).\($0)", value: Double($1))
             }
         }
-        return counts + [Metric(kind: .gauge, name: "serai.http.waiting", value: Double(self.waitingCount))]
-            + self.requestTimes.metrics
+        let gauges: [Metric] = [
+            .gauge("serai.http.waiting", self.waitingCount),
+            .gauge("serai.http.request_bytes", self.settings.requestBytes.used),
+            .gauge("serai.http.response_bytes", self.settings.responseBytes.used),
+        ]
+        return counts + gauges + self.rateMetrics + self.requestTimes.metrics
     }
 
     /// The number of requests that currently wait for a change.
-    public var waitingCount: Int { self.waiting.load(ordering: .relaxed) }
-
-    /// - Parameter wasAdmitted: true when the request was already waiting and only checked whether the change concerns it.
-    public func startWaiting(wasAdmitted: Bool = false) throws(APIError) {
-        let others = self.waiting.wrappingAdd(1, ordering: .relaxed).oldValue
-        if others >= self.settings.maximumWaiting, !wasAdmitted {
-            self.waiting.wrappingSubtract(1, ordering: .relaxed)
-            throw APIError(ClusterError.overloaded(leaderOnly: false))
-        }
-    }
-
-    public func endWaiting() { self.waiting.wrappingSubtract(1, ordering: .relaxed) }
+    public var waitingCount: Int { self.waits.used }
 
     /// Nil if this process answers the route itself.
     func forwarder(for route: Route) -> (any RequestForwarder)? {
@@ -153,7 +158,7 @@ public final class HTTPAPI: Sendable {
     /// Replicates a command, at most once for each request. If the state machine refuses it, this throws the error that
     /// clients expect.
     public func propose(_ command: LogCommand, _ request: APIRequest) async throws(APIError) -> LogResult {
-        try await self.checkWhenReady(command, request)
+        if let result = try await self.checkWhenReady(command, request) { return result }
         let command = request.caller.confined(command)
         let author = request.caller.needsNewestState(for: command) ? self.author(of: request) : nil
         let result: Result<LogResult, APIError> = await withCheckedContinuation { continuation in
@@ -172,17 +177,44 @@ public final class HTTPAPI: Sendable {
         _ command: LogCommand, _ request: APIRequest, by author: WriteAuthor? = nil, _ loop: (any EventLoop)?,
         _ reply: @escaping @Sendable (Result<LogResult, APIError>) -> Void
     ) throws(APIError) {
-        let (server, note) = (try self.server, request.auditNote)
+        let server: any ServerAPI = try self.server
+        let (window, size): (WriteWindow, Int) = (request.lane.account.writes, request.received.size)
+        if window.enter(bytes: size) {
+            return self.send(command, request, by: author, to: server, within: self.settings.writeTimeout, loop, reply)
+        }
+        let queued: Instant = self.surroundings.now()
+        let isQueued: Bool = window.wait(bytes: size) { [request = request.withoutBody] in
+            let left: Nanoseconds = (queued + self.settings.writeTimeout).since(self.surroundings.now())
+            // The token may have been deleted meanwhile.
+            if left.rawValue > self.settings.writeTimeout.rawValue / 2, self.hasSameRights(request) {
+                return self.send(command, request, by: author, to: server, within: left, loop, reply)
+            }
+            window.leave(bytes: size)
+            let refusal: APIError = self.refusal(of: request.lane, by: .writes)
+            if let loop { loop.run { reply(.failure(refusal)) } } else { reply(.failure(refusal)) }
+        }
+        if !isQueued { throw self.refusal(of: request.lane, by: .writes) }
+    }
+
+    /// The write must have entered its caller's window.
+    private func send(
+        _ command: LogCommand, _ request: APIRequest, by author: WriteAuthor?, to server: any ServerAPI,
+        within timeout: Nanoseconds, _ loop: (any EventLoop)?,
+        _ reply: @escaping @Sendable (Result<LogResult, APIError>) -> Void
+    ) {
+        let (note, received): (AuditNote?, ReceivedRequest) = (request.auditNote, request.received)
         note?.begin(command)
-        server.propose(
-            command, identity: request.identity, timeout: self.settings.writeTimeout, number: request.number, by: author
-        ) { result in
-            guard let loop else { return reply(Self.outcome(of: result, note)) }
-            loop.run { reply(Self.outcome(of: result, note)) }
+        server.propose(command, identity: request.identity, timeout: timeout, number: request.number, by: author) {
+            result in
+            @Sendable func finish() {
+                received.lane.account.writes.leave(bytes: received.size)
+                reply(Self.outcome(of: result, note))
+            }
+            if let loop { loop.run(finish) } else { finish() }
         }
     }
 
-    private static func outcome(
+    static func outcome(
         of result: Result<LogResult, ClusterError>, _ note: AuditNote?
     ) -> Result<LogResult, APIError> {
         switch result {

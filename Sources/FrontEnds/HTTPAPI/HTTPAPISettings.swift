@@ -1,5 +1,7 @@
+import Fairness
 import MeshPolicy
 import NIOCore
+import Threads
 import Units
 
 /// The limits and defaults of the HTTP API. They are validated when the API is created.
@@ -25,12 +27,18 @@ public struct HTTPAPISettings: Sendable {
     public var writeTimeout = Nanoseconds.seconds(15)
     /// The maximum wait for a state that satisfies the read's consistency.
     public var readTimeout = Nanoseconds.seconds(10)
-    /// The maximum number of open connections and streams of HTTP/2. Further ones get 429.
-    public var maximumConnections = 16_384
+    /// The maximum number of open connections and streams of HTTP/2. Further ones get 429. The waiting requests of
+    /// one caller may take half of them.
+    public var maximumConnections = 32_768
     /// The maximum number of connections from one address, over all listeners. Further ones get 429. 0 for no limit.
     public var maximumConnectionsPerClient = 0
-    /// The maximum number of requests that wait for a change, including forwarded ones. Further ones get 429.
+    /// The maximum number of requests that wait for a change, including forwarded ones. One caller may have half of them.
     public var maximumWaiting = 65_536
+    /// The work of one `?filter`, see `WorkMeter`. A plain pattern takes about four steps for each byte.
+    public var maximumFilterSteps: Int = 500_000_000
+    public var requestBytes: Quota = .requests
+    public var responseBytes: Quota = .responses
+    public var rates = RequestRates()
     /// The size of the cache for the bodies of unchanged lists, in bytes. 0 for no cache.
     public var answerCacheSize = ByteCount.mebibytes(32)
     /// True to answer 400 for paths with non-printable characters, whatever their route is

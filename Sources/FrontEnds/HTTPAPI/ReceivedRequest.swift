@@ -1,3 +1,7 @@
+import ClusterAPI
+import Fairness
+import Synchronization
+import Threads
 import Units
 
 /// The unchanging parts of a request. They are in an object because requests are copied often: a copy then counts one
@@ -22,24 +26,61 @@ final class ReceivedRequest: Sendable {
     let began: Instant
     /// True to indent JSON even without `?pretty`, as `-dev` does.
     let isAlwaysPretty: Bool
+    /// Whom the request is charged to.
+    let lane: Lane
+    /// The bytes of the target and of a collected body.
+    let size: Int
+    let reservations: [Quota.Reservation]
+    /// Nil without `?filter`.
+    let budget: FilterBudget?
+    /// True when the request has been counted for the rate limits.
+    let isRated: Atomic<Bool> = Atomic(false)
 
+    /// - Throws: 429 if the caller has no room for the request.
     init(
-        _ method: APIMethod, _ target: String, _ parts: RequestTarget, _ headers: RequestHeaders, routes: RouteTable,
-        token: String,
-        client: ClientInfo, agent: ForwardingAgent = ForwardingAgent(), began: Instant, isAlwaysPretty: Bool = false
-    ) {
+        _ method: APIMethod, _ target: String, _ parts: RequestTarget, _ headers: RequestHeaders, at api: HTTPAPI,
+        token: String, client: ClientInfo, agent: ForwardingAgent? = nil, bodySize: Int, isOnLoop: Bool = false
+    ) throws(APIError) {
+        let match: RouteTable.Match = api.routes.match(method, parts.path)
+        let node: String = agent?.isAgent == true ? agent?.node ?? "" : ""
+        let lane: Lane =
+            client.recent?.lane(token: token, match) { api.lane(token: token, address: client.address, match) }
+            ?? api.lane(token: token, address: client.address, node: node, match)
+        let size: Int = target.utf8.count + bodySize
+        self.reservations =
+            size <= 1024 && (isOnLoop || agent != nil) || agent?.isOwnCall == true && lane.isVital && size < 1 << 20
+            ? []
+            : try api.reservations(
+                for: parts.query, size: size, lane, of: agent == nil && !isOnLoop ? client : nil,
+                isForwarded: agent != nil)
+        (self.lane, self.size) = (lane, size)
+        self.budget = !parts.query.isEmpty && parts.query.has("filter") ? FilterBudget(api, lane) : nil
         self.method = method
         self.target = target
         self.path = parts.path
         self.query = parts.query
         self.headers = headers
-        self.routes = routes
-        self.match = routes.match(method, parts.path)
+        self.routes = api.routes
+        self.match = match
         self.token = token
         self.client = client
-        self.agent = agent
-        self.began = began
-        self.isAlwaysPretty = isAlwaysPretty
+        self.agent = agent ?? ForwardingAgent()
+        self.began = api.surroundings.now()
+        self.isAlwaysPretty = agent == nil && api.settings.isPretty
+    }
+
+    /// A further request that is made to answer `first`.
+    init(
+        _ method: APIMethod, _ target: String, _ parts: RequestTarget, _ headers: RequestHeaders,
+        agent: ForwardingAgent,
+        for first: ReceivedRequest
+    ) {
+        (self.method, self.target, self.path, self.query) = (method, target, parts.path, parts.query)
+        (self.headers, self.agent, self.match) = (headers, agent, first.routes.match(method, parts.path))
+        (self.routes, self.token, self.client) = (first.routes, first.token, first.client)
+        (self.began, self.isAlwaysPretty) = (first.began, first.isAlwaysPretty)
+        (self.lane, self.size, self.reservations) = (first.lane, first.size, first.reservations)
+        self.budget = first.budget?.fresh
     }
 }
 
@@ -53,6 +94,8 @@ struct ForwardingAgent: Sendable {
     var timeLimit: Nanoseconds?
     /// True when the request came over an agent's authenticated connection.
     var isAgent = false
+    /// True when the node asks for itself, and not for a client.
+    var isOwnCall: Bool = false
     /// True when the agent writes the request's line in an audit file.
     var isAudited = false
     /// See `ForwardedHeader.newHistory`.
@@ -121,6 +164,7 @@ extension APIRequest {
     public var query: Query { self.received.query }
     public var token: String { self.received.token }
     public var client: ClientInfo { self.received.client }
+    var lane: Lane { self.received.lane }
     var began: Instant { self.received.began }
     public var host: String { self.received.headers.host }
     var pageOrigin: String { self.received.headers.pageOrigin }

@@ -8,6 +8,7 @@ import LocalAgent
 import MeshCA
 import MeshPolicy
 import Registry
+import Threads
 import Units
 
 /// `/v1/agent/connect/…`: the requests of proxies and of native mesh services to their agent (see Consul's API
@@ -53,8 +54,8 @@ struct AgentConnectHandlers {
         let credentials = try self.mesh.requireCredentials()
         let options = try ReadOptions(request.query, api.settings)
         let isHit = await credentials.isThere(service, after: options.index)
-        try api.startWaiting()
-        defer { api.endWaiting() }
+        let slot: Quota.Reservation = try api.startWaiting(request)
+        defer { withExtendedLifetime(slot) {} }
         let time = options.index > 0 ? options.wait : api.settings.readTimeout
         let work: @Sendable () async -> Result<(Value, UInt64), ClusterError> = {
             do throws(ClusterError) {

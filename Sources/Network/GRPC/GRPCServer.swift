@@ -2,6 +2,7 @@ import Logging
 import NIOCore
 import NIOHTTP2
 import NIOPosix
+import Sockets
 import Synchronization
 import Threads
 
@@ -20,6 +21,8 @@ public final class GRPCServer: Sendable {
     public struct Settings: Sendable {
         /// The largest message from a client, in bytes.
         public var requestMax = 4 * 1024 * 1024
+        /// Counts the large messages that have not arrived completely.
+        public var requestBytes: Quota = .requests
         /// The number of simultaneous calls on one connection. The client delays further calls.
         public var callsMax = 100
         /// Connections above this number are closed immediately.
@@ -98,6 +101,7 @@ public final class GRPCServer: Sendable {
                 try stream.pipeline.syncOperations.addHandler(ServerStream(bound.value))
             }
         }
+        try pipeline.addHandler(connection.failure)
         try pipeline.addHandler(http)
         try pipeline.addHandler(connection)
     }

@@ -14,6 +14,9 @@ public struct MessageReader: Sendable {
     /// False in the middle of a message.
     public var isEmpty: Bool { self.bytes.readableBytes == 0 }
 
+    /// The bytes that it holds.
+    var size: Int { self.bytes.readableBytes }
+
     public mutating func append(_ piece: ByteBuffer) {
         if self.isEmpty {
             self.bytes = piece

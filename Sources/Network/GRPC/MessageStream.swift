@@ -42,6 +42,8 @@ class MessageStream: ChannelInboundHandler, @unchecked Sendable {
     func receivedAll() {}
     /// Called before each message is written.
     func writeHead(_ context: ChannelHandlerContext) {}
+    /// False if the stream may not keep this many bytes.
+    func reserve(_ size: Int) -> Bool { true }
     /// Ends the call from this side.
     func fail(_ error: GRPCError) {}
     /// The stream no longer exists.
@@ -119,6 +121,7 @@ class MessageStream: ChannelInboundHandler, @unchecked Sendable {
     final func abort(_ error: GRPCError) {
         self.end = .failure(error)
         self.reader = MessageReader(limit: self.reader.limit)
+        _ = self.reserve(0)
         self.answer(.failure(error))
     }
 
@@ -132,14 +135,17 @@ class MessageStream: ChannelInboundHandler, @unchecked Sendable {
         if self.receiver == nil { return }
         do throws(GRPCError) {
             if let message = try self.reader.next() {
+                _ = self.reserve(self.reader.size)
                 self.answer(.success(message))
             } else if let end = self.end {
                 if case .success = end, !self.reader.isEmpty {
                     throw .status(.internalError, "the stream ended within a message")
                 }
                 self.answer(end.map { nil })
-            } else {
+            } else if self.reserve(self.reader.size) {
                 self.context?.read()
+            } else {
+                throw .status(.resourceExhausted, "this address has too many bytes in unfinished messages: try again")
             }
         } catch {
             self.abort(error)

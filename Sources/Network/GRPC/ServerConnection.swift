@@ -14,6 +14,7 @@ final class ServerConnection: ChannelInboundHandler {
     let eventLoop: any EventLoop
     let settings: GRPCServer.Settings
     let methods: [String: GRPCServer.Handler]
+    let failure = HTTP2Failure()
     private let logger: Logger
     private var context: ChannelHandlerContext?
     /// The client's address as text. Empty for a Unix socket.
@@ -123,7 +124,7 @@ final class ServerConnection: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         // The error concerns a single call. It may have started before the client knew that this server stops; the
         // client then repeats it elsewhere.
-        if error is NIOHTTP2Errors.StreamError { return }
+        if !self.failure.isFatal { return }
         // A check of the port closes its connection without a handshake.
         if case NIOSSLError.handshakeFailed = error, let reason = TLSFailure.reason(error), reason != TLSFailure.ended,
             Self.handshakeWarnings.isDue()

@@ -1,6 +1,7 @@
 import NIOCore
 import NIOHPACK
 import NIOHTTP2
+import Threads
 
 /// The server's end of one call. A single task answers it. The task is cancelled when the client disconnects or the
 /// time limit is reached.
@@ -8,6 +9,7 @@ final class ServerStream: MessageStream, @unchecked Sendable {
     private let connection: ServerConnection
     private var task: Task<Void, Never>?
     private var deadline: Scheduled<Void>?
+    private var reservation: Quota.Reservation?
     private var hasHead = false
     /// The HTTP status of the response.
     private var status = 200
@@ -45,6 +47,15 @@ final class ServerStream: MessageStream, @unchecked Sendable {
             self.status = error.status
             self.fail(error.error)
         }
+    }
+
+    /// One window of HTTP/2 is free. A call that has got a response is known to its handler, so strangers don't use up its share.
+    override func reserve(_ size: Int) -> Bool {
+        self.reservation = nil
+        if size <= 64 << 10 { return true }
+        let owner = Owner(address: self.connection.client + (self.hasHead ? " answered call" : " new call"))
+        self.reservation = self.connection.settings.requestBytes.reserve(size, for: owner)
+        return self.reservation != nil
     }
 
     override func receivedAll() { self.finish(.success(())) }

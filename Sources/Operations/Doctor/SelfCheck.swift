@@ -12,14 +12,18 @@ public struct SelfCheck: Sendable {
     private let agent: LocalAgent
     private let proxies: @Sendable () async -> [ProxyStream]
     private let certificates: @Sendable () async -> [CertificateTimes]
+    private let slowed: @Sendable () async -> [Trouble]
 
     /// - Parameters:
     ///   - folder: the data directory.
     ///   - certificates: those of the node and of its services.
+    ///   - slowed: the callers that have met a limit.
     public init(
         folder: String, agent: LocalAgent, proxies: @escaping @Sendable () async -> [ProxyStream],
-        certificates: @escaping @Sendable () async -> [CertificateTimes]
+        certificates: @escaping @Sendable () async -> [CertificateTimes],
+        slowed: @escaping @Sendable () async -> [Trouble]
     ) {
+        self.slowed = slowed
         self.folder = folder
         self.agent = agent
         self.proxies = proxies
@@ -33,7 +37,8 @@ public struct SelfCheck: Sendable {
         let certificates: [Trouble] = await self.certificates().compactMap { Self.trouble(of: $0, state) }
         let sync: [Trouble] = await self.agent.syncTroubles()
         let proxies: [Trouble] = Self.troubles(of: await self.proxies(), state)
-        return ([disk].compactMap { $0 } + certificates + sync + proxies).bounded
+        let slowed: [Trouble] = await self.slowed()
+        return ([disk].compactMap { $0 } + certificates + sync + proxies + slowed).bounded
     }
 
     private static func trouble(ofDisk folder: String) -> Trouble? {

@@ -46,7 +46,7 @@ struct NodeAssembly: Sendable {
             migration: succession.migration)
         let http: HTTPAPI = HTTPAPI(
             cluster: role.cluster, routes: routes, settings: settings, callers: callers, audit: audit,
-            relay: succession.relay, logger: node.logger)
+            relay: succession.relay, accounts: node.accounts, logger: node.logger)
         let names: DNSListeners = try DNSListeners(node, local: local, access: access, audit: audit)
         let statsd: StatsdSender = StatsdSender(
             configuration.telemetry, hostName: AgentConfiguration.Machine.current.hostName, logger: node.logger)

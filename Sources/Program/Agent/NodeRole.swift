@@ -2,6 +2,7 @@ import AgentConfig
 import AgentLink
 import Certificates
 import ClusterAPI
+import Fairness
 import Logging
 import NIOCore
 import Server
@@ -43,4 +44,6 @@ struct NodeContext: Sendable {
     let configuration: AgentConfiguration
     let group: any EventLoopGroup
     let logger: Logger
+    /// The callers of HTTP and DNS.
+    let accounts = Accounts()
 }

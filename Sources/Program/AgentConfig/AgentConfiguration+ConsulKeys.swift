@@ -6,8 +6,6 @@ extension ConfigurationKeys {
     private static let asTokens = "policies and roles are kept as long as the tokens that have them"
     static let exposedPorts = "checks go straight to the service, not through its proxy"
     static let noFederation = "datacenters are not federated"
-    static let noRates: String =
-        "there are no rates; a full queue answers 429, and `limits.http_max_conns_per_client` bounds a client"
     static let ownTimeouts: String =
         "a client may pause for 30 s in a request, for 60 s in an answer, and for 10 min between them"
     static let ownPings: String = "the agent always pings a silent Envoy"

@@ -45,7 +45,7 @@ public enum AgentFlags {
             case .count: .count
             case .texts: .list
             case .textMap: .pair
-            case .text, .duration, .textsMap, .block, .blocks, .map, .any: .text
+            case .number, .text, .duration, .textsMap, .block, .blocks, .map, .any: .text
             }
         return key.flags.map { name, help in Flag(name, kind, key.path, help) }
     }

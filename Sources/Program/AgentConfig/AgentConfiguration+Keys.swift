@@ -1,5 +1,6 @@
 import ClusterAPI
 import DNSServer
+import Fairness
 import HTTPAPI
 import LocalAgent
 import Raft
@@ -272,12 +273,29 @@ enum ConfigurationKeys {
         .used(
             "limits.http_max_conns_per_client", .count(\.http.maximumConnectionsPerClient, as: { max($0, 0) }),
             default: "0",
-            "HTTP connections from one address; more are answered with 429. 0: only the total is limited, to 16384. "
+            "HTTP connections from one address; more are answered with 429. 0: only the total is limited, to 32768. "
                 + "Consul's default is 200"),
-        .ignored("limits.rpc_max_conns_per_client", "a node has one connection to each server"),
+        .ignored("limits.rpc_max_conns_per_client", "a node has at most two connections to each server"),
         .ignored("limits.rpc_client_timeout", "each request has its own timeout"),
-        .ignored("limits.https_handshake_timeout", "the timeout is always 5 s"), .ignored("limits.rpc_rate", noRates),
-        .ignored("limits.rpc_max_burst", noRates), .ignored("limits.request_limits", noRates),
+        .ignored("limits.https_handshake_timeout", "the timeout is always 5 s"),
+        .live(
+            "limits.rpc_rate", .number(\.http.rates.rpc), default: "-1",
+            "HTTP requests per second that the clients of this node may make of the servers; 0 or -1: no [limit](limits.md#rate-limits)"
+        ),
+        .live(
+            "limits.rpc_max_burst", .count(\.http.rates.rpcBurst, as: { $0 > 0 ? $0 : 1000 }), default: "1000",
+            "requests that `limits.rpc_rate` allows at once"),
+        .live(
+            "limits.request_limits.mode", .choice(\.http.rates.mode, "disabled, permissive or enforcing"),
+            default: "`disabled`",
+            "what a server does with requests above its two rates: `enforcing` refuses them, and `permissive` only reports them"
+        ),
+        .live(
+            "limits.request_limits.read_rate", .number(\.http.rates.read), default: "-1",
+            "reads per second that a server answers; -1: no limit"),
+        .live(
+            "limits.request_limits.write_rate", .number(\.http.rates.write), default: "-1",
+            "writes per second that a server accepts; -1: no limit"),
     ]
 
     private static let dns: [ConfigurationKey] = [

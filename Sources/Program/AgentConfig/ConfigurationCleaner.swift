@@ -164,7 +164,7 @@ struct ConfigurationCleaner {
     ) throws(AgentConfigurationError) -> ConfigurationValue {
         self.warnOfOddSpaces(value, path: path)
         switch (shape, value.content) {
-        case (.any, _), (.flag, .bool), (.count, .integer), (.text, .text):
+        case (.any, _), (.flag, .bool), (.count, .integer), (.number, .integer), (.number, .number), (.text, .text):
             return Self.plain(value)
         case (.count, .number(let number)) where number.rounded() == number && abs(number) < 1e15:
             return .integer(Int64(number))
@@ -202,7 +202,7 @@ struct ConfigurationCleaner {
         case (_, .list(let items)) where items.count == 1 && items[0].fields == nil:
             // Consul takes a list with one item for this item.
             return try self.value(items[0], shape, path: path)
-        case (.flag, _), (.count, _), (.text, _), (.duration, _), (.texts, _):
+        case (.flag, _), (.count, _), (.number, _), (.text, _), (.duration, _), (.texts, _):
             throw self.wrong(value, shape.words, path: path)
         }
     }

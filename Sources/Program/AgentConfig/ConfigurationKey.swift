@@ -4,6 +4,8 @@ import Units
 indirect enum ConfigurationShape: Sendable, Equatable {
     case flag
     case count
+    /// A number that may have a fraction.
+    case number
     case text
     /// Text such as `10s`.
     case duration
@@ -26,6 +28,7 @@ indirect enum ConfigurationShape: Sendable, Equatable {
         switch self {
         case .flag: "true or false"
         case .count: "a whole number"
+        case .number: "a number"
         case .text: "text"
         case .duration: "a duration such as \"10s\" or \"150ms\""
         case .texts: "a list of texts"

@@ -182,6 +182,14 @@ struct ConfigurationReader {
         return Int(value)
     }
 
+    func number(_ key: String) -> Double? {
+        switch self.tree.value(at: key) {
+        case .integer(let value): Double(value)
+        case .number(let value): value
+        default: nil
+        }
+    }
+
     func duration(_ key: String) throws(AgentConfigurationError) -> Nanoseconds? {
         guard let text = self.text(key) else { return nil }
         guard let value = GoDuration.parse(text) else {

@@ -60,6 +60,10 @@ extension ConfigurationSetting {
         }
     }
 
+    static func number(_ property: Property<Double>) -> Self {
+        self.reading(.number, property) { $0.reader.number($0.key) }
+    }
+
     static func bytes(_ property: Property<ByteCount>, _ rule: ConfigurationRule<Int>) -> Self {
         self.count(property, ConfigurationRule { rule.complaint($0.rawValue) }, as: { ByteCount($0) })
     }

@@ -31,7 +31,7 @@ public enum ConfigurationTable {
     private static func words(_ shape: ConfigurationShape) -> String {
         switch shape {
         case .flag: "boolean"
-        case .count: "number"
+        case .count, .number: "number"
         case .text: "string"
         case .duration: "duration"
         case .texts: "list of strings"

@@ -32,7 +32,8 @@ public struct Serai: AsyncParsableCommand {
         KVCommand.self, LeaveCommand.self, LockCommand.self, LoginCommand.self, LogoutCommand.self, MaintCommand.self,
         MembersCommand.self, MigrateCommand.self, MonitorCommand.self, OperatorCommand.self, ReloadCommand.self,
         RTTCommand.self,
-        ServicesCommand.self, SessionCommand.self, SnapshotCommand.self, ValidateCommand.self, VersionCommand.self,
+        ServicesCommand.self, SessionCommand.self, SnapshotCommand.self, TopCommand.self, ValidateCommand.self,
+        VersionCommand.self,
         WatchCommand.self,
     ]
 

@@ -70,6 +70,7 @@ extension AccessRow {
         .init("GET /v1/agent/metrics/certificates", "agent:read s1"),
         .init("GET /v1/agent/metrics/stream", "agent:read s1", ends: false),
         .init("GET /v1/agent/monitor", "agent:read s1", ends: false),
+        .init("GET /v1/agent/top", "agent:read s1"),
         .init("GET /v1/agent/host", "operator:read"),
         .init("PUT /v1/agent/join/*", "agent:write s1", answer: nil),
         .init("PUT /v1/agent/leave", "agent:write s1"),

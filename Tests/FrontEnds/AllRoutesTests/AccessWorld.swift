@@ -13,8 +13,8 @@ struct AccessWorld {
     private var ids: [String: String] = [:]
 
     /// - Parameter isOpen: true while access control is off. Then there are no tokens, policies and roles.
-    init(isOpen: Bool = false) async {
-        self.access = AccessFixture(isOpen: isOpen)
+    init(isOpen: Bool = false, settings: HTTPAPISettings = HTTPAPISettings()) async {
+        self.access = AccessFixture(isOpen: isOpen, settings: settings)
         self.management = isOpen ? "" : await self.access.bootstrap()
         self.expired =
             isOpen
@@ -68,9 +68,10 @@ struct AccessWorld {
 
     func token(_ rules: String) async -> String { await self.access.token(rules, by: self.management) }
 
+    func target(of row: AccessRow) -> String { self.ids.reduce(row.target) { $0.replacing($1.key, with: $1.value) } }
+
     func ask(_ row: AccessRow, as token: String) async -> Reply {
-        var target = row.target
-        for (name, id) in self.ids { target = target.replacing(name, with: id) }
+        let target = self.target(of: row)
         let method = row.route.split(separator: " ").first.map(String.init) ?? ""
         return await self.access.fixture.ask(
             method, target, row.body, headers: token.isEmpty ? [] : [("X-Consul-Token", token)])

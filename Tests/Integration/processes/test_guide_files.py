@@ -18,7 +18,7 @@ def test_entries_are_accepted_in_their_order(folder, name):
             server.serai("config", "write", "-", stdin=entry)
 
 
-@pytest.mark.parametrize("name", ["access", "audit", "ui", "mesh/routing", "mesh/transparent-proxies"])
+@pytest.mark.parametrize("name", ["access", "audit", "overload", "ui", "mesh/routing", "mesh/transparent-proxies"])
 def test_configurations_are_valid(folder, name):
     page = pages.read(f"docs/guides/{name}.md")
     configurations = [code for code in page.codes("hcl") if code not in page.entries]

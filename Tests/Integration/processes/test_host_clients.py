@@ -39,15 +39,16 @@ class Frames:
         plain = socket.create_connection((node.host, node.port("https")), 20)
         self.socket, self.token = context.wrap_socket(plain, server_hostname=node.host), token
         self.state, self.answers, self.ended = h2.connection.H2Connection(), {}, set()
+        self.resets = {}
         self.state.initiate_connection()
         self.settle(lambda: self.state.remote_settings.max_concurrent_streams < 2**32)
 
     def close(self):
         self.socket.close()
 
-    def send(self, path, method="GET", body=b"", ends=True):
+    def send(self, path, method="GET", body=b"", ends=True, more=None):
         stream = self.state.get_next_available_stream_id()
-        fields = {":method": method, ":scheme": "https", ":authority": "localhost", ":path": path}
+        fields = {":method": method, ":scheme": "https", ":authority": "localhost", ":path": path} | (more or {})
         self.state.send_headers(stream, list((fields | {"x-consul-token": self.token.secret}).items()))
         self.state.send_data(stream, body, end_stream=ends)
         self.socket.sendall(self.state.data_to_send())
@@ -66,6 +67,8 @@ class Frames:
                     self.state.acknowledge_received_data(event.flow_controlled_length, event.stream_id)
                 elif isinstance(event, h2.events.StreamEnded):
                     self.ended.add(event.stream_id)
+                elif isinstance(event, h2.events.StreamReset):
+                    self.resets[event.stream_id] = event.error_code
 
     def answer(self, stream):
         self.settle(lambda: stream in self.ended)
@@ -258,18 +261,37 @@ def test_a_client_agent_gives_large_answers_in_bounded_memory(cluster, shop, fol
     server.delete("/v1/kv/shop/tree/?recurse")
 
 
-def test_a_connection_holds_a_bounded_amount_of_unread_answers(cluster, shop):
+def test_a_caller_holds_a_bounded_amount_of_unread_answers_on_all_its_connections(cluster, shop):
+    cluster.expect("refusing requests of a caller")
     server, path = cluster.servers[0], "/v1/kv/shop/unread/?recurse"
     for number in range(20):
         server.put(f"/v1/kv/shop/unread/{number}", "x" * 500_000)
     with contextlib.closing(Frames(server, shop)) as frames:
         # Heads arrive without a window, and bodies don't.
         frames.state.update_settings({h2.settings.SettingCodes.INITIAL_WINDOW_SIZE: 0})
-        streams = [frames.send(path) for _ in range(14)]
+        streams = [frames.send(path) for _ in range(24)]
         frames.settle(lambda: all(stream in frames.answers for stream in streams))
-        assert sorted(frames.answers[stream][0][b":status"] for stream in streams) == [b"200"] * 10 + [b"429"] * 4
+        assert sorted(frames.answers[stream][0][b":status"] for stream in streams) == [b"200"] * 20 + [b"429"] * 4
+        assert server.ask(path, token=shop).status == 429
         for stream in streams:
             frames.state.reset_stream(stream)
         last = frames.send(path)
         frames.settle(lambda: last in frames.answers)
         assert frames.answers[last][0][b":status"] == b"200"
+
+
+def test_a_bad_request_ends_only_its_stream_and_a_bad_frame_the_connection(cluster, shop):
+    with contextlib.closing(Frames(cluster.agent(), shop)) as frames:
+        assert frames.answer(frames.send("/v1/status/leader"))[0] == 200
+        frames.state.config.validate_outbound_headers = frames.state.config.normalize_outbound_headers = False
+        malformed = frames.send("/v1/status/leader", more={"connection": "keep-alive"})
+        many = frames.send("/v1/status/leader", more={f"h{number}": "x" for number in range(1100)})
+        large = frames.send("/v1/kv/shop/a", "PUT", b"x", ends=False, more={"content-length": "9000000"})
+        assert [frames.answer(stream)[0] for stream in (many, large)] == [400, 413]
+        frames.settle(lambda: {malformed, large} <= set(frames.resets))
+        assert [frames.resets[stream].name for stream in (malformed, large)] == ["PROTOCOL_ERROR", "NO_ERROR"]
+        assert frames.answer(frames.send("/v1/status/leader"))[0] == 200
+        # DATA on the stream 0.
+        frames.socket.sendall(bytes([0, 0, 1, 0, 0, 0, 0, 0, 0, 0]))
+        with pytest.raises(AssertionError, match="the connection has ended"):
+            frames.settle(lambda: False)

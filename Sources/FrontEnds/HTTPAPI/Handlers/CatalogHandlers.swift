@@ -20,6 +20,9 @@ enum CatalogHandlers {
         try self.check(register, datacenter: datacenter)
         if !ttl.isEmpty {
             register.lease = try self.lease(ttl, api.surroundings)
+            var command = LogCommand()
+            command.register = register
+            try await api.checkWhenReady(command, request)
             try await api.prepareServers(request)
         }
         let result = try await self.propose(register, api, request)

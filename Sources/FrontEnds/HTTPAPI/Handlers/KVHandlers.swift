@@ -12,6 +12,9 @@ import Units
 /// percent-decoded exactly once. Programs join paths carelessly, and Consul removes `//`, `.` and `..`. So such a name stands for the
 /// clean one, unless a key has exactly this name.
 enum KVHandlers {
+    /// In bytes. Encoding many larger values would hold up an event loop, which may also carry Raft.
+    private static var largestOnLoop: Int { 32 << 10 }
+
     static func get(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let (key, clean): (ByteKey, ByteKey?) = self.names(api, request)
         if api.settings.listsKeysByRight, request.query.has("keys") || request.query.has("recurse") {
@@ -22,7 +25,9 @@ enum KVHandlers {
         if request.query.has("recurse") {
             return try await api.read(request, { $0.kvEntries(prefix: key).or(clean.map($0.kvEntries), if: \.isEmpty) })
             { entries, mark in
-                self.reply(request, entries, mark)
+                api.response(to: request, ofAtLeast: entries.reduce(0) { $0 + $1.value.count * 4 / 3 }) {
+                    self.reply(request, entries, mark)
+                }
             }
         }
         let asked = try self.admitRead(of: key, api, request).index
@@ -32,7 +37,7 @@ enum KVHandlers {
         }
         let quick: QuickAnswer = { view in
             let answer = view.reading { $0.kvEntry(key) }
-            if answer.index <= asked { return nil }
+            if answer.index <= asked || answer.value?.value.count ?? 0 > Self.largestOnLoop { return nil }
             return self.reply(request, answer.value, ReadHeaders(view, index: answer.index))
         }
         return try await api.read(request, quick: quick, { $0.kvEntry(key) }) { self.reply(request, $0, $1) }
@@ -61,7 +66,16 @@ enum KVHandlers {
             switch found {
             case .success(let view):
                 let answer = view.reading { $0.kvEntry(key) }
-                reply(self.reply(request, answer.value, ReadHeaders(view, index: answer.index)))
+                let mark = ReadHeaders(view, index: answer.index)
+                guard let size = answer.value?.value.count, size > Self.largestOnLoop else {
+                    return reply(self.reply(request, answer.value, mark))
+                }
+                Task(executorPreference: api.executor(for: request)) { [entry = answer.value] in
+                    let response: APIResponse = api.response(to: request, ofAtLeast: size) {
+                        self.reply(request, entry, mark)
+                    }
+                    loop.execute { reply(response) }
+                }
             case .failure(let error): reply(APIError(error).response)
             }
         }

@@ -11,6 +11,7 @@ enum TxnHandlers {
     static func run(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var decoder = TxnDecoder(settings: api.settings, datacenter: api.cluster.identity.datacenter)
         let txn = try decoder.decode(request).withHarmlessGets(for: request.caller)
+        try api.checkRates(request, isWrite: decoder.hasWrites)
         decoder.errors += try await api.unseenRows(of: txn, request)
         if decoder.errors.isEmpty ? Registry.isReadOnly(txn) : !decoder.hasWrites {
             let options = try ReadOptions(request.query, api.settings)
@@ -30,7 +31,7 @@ enum TxnHandlers {
             decoder.errors += self.forbidden(txn, view.registry, request)
         }
         if !decoder.errors.isEmpty { return self.reply(api, request, self.refusal(decoder.errors), nil, nil) }
-        try await self.demandSmallResults(of: txn, api, request)
+        try await self.demandSmallResults(of: command, api, request)
         guard case .txn(let result)? = try await api.propose(command, request).kind else {
             throw APIError(500, "the servers returned an unexpected result for the transaction")
         }
@@ -40,12 +41,16 @@ enum TxnHandlers {
     /// Keeps a transaction with too large results out of the log. The state may still grow before it is applied, so the
     /// servers stop at the limit, too.
     private static func demandSmallResults(
-        of txn: LogTxn, _ api: HTTPAPI, _ request: APIRequest
+        of command: LogCommand, _ api: HTTPAPI, _ request: APIRequest
     ) async throws(APIError) {
-        guard let registry = try api.server.currentView?.registry, let result = registry.trial(of: txn) else { return }
+        guard let registry = try api.server.currentView?.registry else { return }
+        // Such a transaction is answered like a read, where hidden keys don't count.
+        if request.caller.needsNewestState(for: command), !command.needsWritePermission(in: registry) { return }
+        guard let result = registry.trial(of: command.txn) else { return }
         if result.isTooLarge { throw APIError(413, LogTxnResult.tooLargeText) }
         // Below this level, the servers would keep more and more results.
-        if registry.keepsEnoughResults { try await api.prepareServers(request, for: Registry.boundedLevel) }
+        guard registry.keepsEnoughResults else { return }
+        try await api.prepareServers(request, for: Registry.boundedLevel)
     }
 
     /// The operations that the caller may not do.
@@ -125,7 +130,7 @@ extension JSONWriter {
             case .kv(let pair)?:
                 writer.key("KV")
                 writer.kvEntry(
-                    key: [UInt8](pair.key), value: pair.value, flags: pair.flags, lockIndex: pair.lockIndex,
+                    key: pair.key.array, value: pair.value.array, flags: pair.flags, lockIndex: pair.lockIndex,
                     session: pair.session, createIndex: pair.createIndex, modifyIndex: pair.modifyIndex)
             case .node(let row)?:
                 var node = Node(row.node)
@@ -151,7 +156,7 @@ extension JSONWriter {
 extension LogTxnRow: ProtectedRow {
     public func isVisible(to caller: Caller) -> Bool {
         switch self.kind {
-        case .kv(let pair)?: ByteKey([UInt8](pair.key)).isVisible(to: caller)
+        case .kv(let pair)?: ByteKey(pair.key.array).isVisible(to: caller)
         case .node(let row)?: caller.permits(.read(.node, row.node.name))
         case .service(let row)?: caller.permits(.read(.service, row.service.name))
         case .check(let row)?:

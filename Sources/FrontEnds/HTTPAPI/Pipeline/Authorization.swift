@@ -103,8 +103,10 @@ extension HTTPAPI {
     }
 
     /// Waits for the state if this server has just started and may not show it yet, as its writes wait for the leader.
-    func checkWhenReady(_ command: LogCommand, _ request: APIRequest) async throws(APIError) {
-        if try self.check(command, request) { return }
+    /// - Returns: the result of a command that needs no write permission. It must not be proposed, or anybody could fill the log.
+    @discardableResult
+    func checkWhenReady(_ command: LogCommand, _ request: APIRequest) async throws(APIError) -> LogResult? {
+        if try self.check(command, request) { return nil }
         let server = try self.server
         let view: ReadView
         do throws(ClusterError) {
@@ -113,6 +115,26 @@ extension HTTPAPI {
             throw APIError(error)
         }
         try self.check(command, request, in: view)
+        if view.reading({ command.needsWritePermission(in: $0) }) { return nil }
+        return try self.resultWithoutLog(of: command, request, in: view.registry)
+    }
+
+    /// A command that changes nothing is a read. It is linearizable if the state is.
+    private func resultWithoutLog(
+        of command: LogCommand, _ request: APIRequest, in registry: Registry
+    ) throws(APIError) -> LogResult? {
+        // An earlier attempt of such a caller may still be under way. Only the log keeps it from being applied later.
+        if case .register(let register)? = command.kind, request.caller.permits(.write(.node, register.node.name)) {
+            return nil
+        }
+        var envelope = LogEnvelope()
+        envelope.command = request.caller.confined(command)
+        // An earlier attempt may have changed something. Its result counts then.
+        if let number = request.number { (envelope.client, envelope.sequence) = (number.client, number.sequence) }
+        guard let result = registry.resultWithoutChange(of: envelope, showing: { $0.isVisible(to: request.caller) })
+        else { return nil }
+        request.auditNote?.begin(envelope.command)
+        return try Self.outcome(of: .success(result), request.auditNote).get()
     }
 }
 

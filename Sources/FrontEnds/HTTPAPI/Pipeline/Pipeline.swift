@@ -5,9 +5,9 @@ import Units
 //
 // 1. `respond`: the audit file.
 // 2. `respondUnaudited`: `?stream`.
-// 3. `dispatch`: the path, the method, the client, the parameters, who answers, and the right.
+// 3. `dispatch`: the path, the method, the client, the parameters, who answers, the right, and the rate limits.
 // 4. `handle`: the handler, whose waits end with the token.
-// 5. `note`: the metrics.
+// 5. `note`: the metrics, and the caller's account.
 //
 // `OnLoop.swift` takes the same steps without a task.
 extension HTTPAPI {
@@ -49,6 +49,7 @@ extension HTTPAPI {
         case .forward(let forwarder): return try await self.forward(admitted, by: forwarder)
         case .view(let route, let forwarder):
             guard let found = await self.topicView(for: admitted, route) else {
+                try self.checkRates(admitted)
                 return try await self.forward(admitted, by: forwarder)
             }
             (admitted.topic, admitted.topicWasThere) = (found.topic, found.view.wasThere)
@@ -83,12 +84,17 @@ extension HTTPAPI {
         try self.refuseUnavailable(route, request)
         try request.checkCacheControl(for: route)
         if let forwarder = self.forwarder(for: route) {
-            guard route.view != nil, request.asksForView, !self.isRelayed(route) else { return .forward(forwarder) }
+            guard route.view != nil, request.asksForView, !self.isRelayed(route) else {
+                try self.checkRates(request)
+                return .forward(forwarder)
+            }
             return try self.authorize(&request, to: route) ? .view(route, forwarder) : .identify
         }
         try self.checkDatacenter(request, route)
         if !request.hasPassedRelay, self.isRelayed(route) { return .relay }
-        return try self.authorize(&request, to: route) ? .handle(route) : .identify
+        guard try self.authorize(&request, to: route) else { return .identify }
+        try self.checkRates(request)
+        return .handle(route)
     }
 
     private func page(_ request: APIRequest) throws(APIError) -> APIResponse? {
@@ -101,7 +107,9 @@ extension HTTPAPI {
         let counters = request.route?.counters ?? RouteTable.counters(for: request.path)
         self.counters.note(counters, isWrite: !request.method.isRead, status: response.status)
         if response.status == 403 || response.status == 429 { self.auditRefusal(request, response) }
+        let now: Instant = self.surroundings.now()
+        self.charge(request, response, at: now)
         if request.isFromAgent || request.route == nil { return }
-        self.requestTimes.note(request.received.match.number, since: request.began, until: self.surroundings.now())
+        self.requestTimes.note(request.received.match.number, since: request.began, until: now)
     }
 }

@@ -85,11 +85,6 @@ final class AnswerCache: Sendable {
         self.state.withLock { $0.entries.value(for: key).map { $0.size <= Self.smallBody } ?? false }
     }
 
-    /// True if there was a larger body for this key, with any index.
-    func isLarge(_ key: [UInt8]) -> Bool {
-        self.state.withLock { $0.entries.value(for: key).map { $0.size > Self.smallBody } ?? false }
-    }
-
     /// In bytes.
     private static let smallBody = 32 << 10
 
@@ -99,7 +94,8 @@ final class AnswerCache: Sendable {
         _ body: ByteBuffer, as key: [UInt8], index: UInt64, _ outputs: Outputs, _ headerRules: HeaderRules,
         isFiltered: Bool, began: Instant
     ) -> CachedBody? {
-        if self.limit <= 0 { return nil }
+        // Anybody can ask for any number of empty lists. They must not displace the bodies of others.
+        if self.limit <= 0 || headerRules.isPartial && body.readableBytes <= 4 { return nil }
         // One very large body would displace all others.
         let cached = body.readableBytes <= self.limit / 8 ? CachedBody(Self.fitted(body)) : nil
         let entry = Entry(
@@ -178,7 +174,7 @@ extension HTTPAPI {
 
     /// True if the answer is probably a cached body, which takes only microseconds.
     func isCached(_ request: APIRequest) -> Bool {
-        request.method == .get
+        request.method == .get && request.received.budget == nil && !request.query.has("stream")
             && request.cacheKey(for: .everybody).flatMap { self.answerCache.headerRules(of: $0) } != nil
     }
 
@@ -226,7 +222,8 @@ extension HTTPAPI {
     ) async throws(APIError) -> APIResponse {
         let isPartial: Bool = !request.caller.seesCatalog
         guard !isPartial || isForEachCaller, let key = request.cacheKey(for: request.caller) else {
-            return try await withTaskExecutorPreference(self.elsewhere) { () async throws(APIError) -> APIResponse in
+            return try await withTaskExecutorPreference(self.executor(for: request)) {
+                () async throws(APIError) -> APIResponse in
                 try await self.read(request, isCatalog: isCatalog, query, reply)
             }
         }
@@ -261,7 +258,7 @@ extension HTTPAPI {
             return try? write(answer.value, self.mark(headerRules, request, options, view, answer.index))
         }
         if request.onlyParks {
-            if examinesAll || self.answerCache.isLarge(key) { return .undecided }
+            if examinesAll || !self.answerCache.isSmall(key) { return .undecided }
             return try await self.read(request, isCatalog: isCatalog, quick: quick, query, write)
         }
         // A request that waits must not keep this state, with all its rows.
@@ -269,7 +266,8 @@ extension HTTPAPI {
         if let response = first.flatMap({ self.cachedAnswer(key, headerRules, request, options, $0) }) {
             return response
         }
-        return try await withTaskExecutorPreference(self.elsewhere) { () async throws(APIError) -> APIResponse in
+        return try await withTaskExecutorPreference(self.executor(for: request)) {
+            () async throws(APIError) -> APIResponse in
             try await self.read(request, isCatalog: isCatalog, from: first.take(), quick: quick, query, write)
         }
     }

@@ -1,6 +1,7 @@
 import Gzip
 import NIOCore
 import Synchronization
+import Threads
 
 /// The body of a cached answer. It is compressed at most once, for all clients that accept gzip.
 public final class CachedBody: Sendable {
@@ -8,6 +9,9 @@ public final class CachedBody: Sendable {
     /// Names these bytes among all bodies of all servers.
     let tag: String
     private let packed: Mutex<ByteBuffer?>
+    private let counted: Mutex<Counted> = Mutex(Counted())
+
+    private struct Counted { weak var reservation: Quota.Reservation? }
 
     private static let process: String = String(UInt128.random(in: .min ... .max), radix: 36)
     private static let count: Atomic<UInt64> = Atomic(0)
@@ -23,6 +27,16 @@ public final class CachedBody: Sendable {
     init(_ plain: ByteBuffer, tag: String) {
         (self.plain, self.tag) = (plain, tag)
         self.packed = Mutex(nil)
+    }
+
+    /// All responses with this body share its memory, so a caller's watchers share one reservation.
+    func reservation(in quota: Quota, for owner: Owner) -> Quota.Reservation? {
+        self.counted.withLock { counted in
+            if let shared = counted.reservation, shared.owner == owner { return shared }
+            let own: Quota.Reservation? = quota.reserve(self.plain.readableBytes, for: owner)
+            counted.reservation = own
+            return own
+        }
     }
 
     /// False while somebody compresses it.

@@ -1,5 +1,7 @@
 import ClusterAPI
+import Fairness
 import NIOCore
+import Threads
 import Units
 
 /// `GET …?stream`: sends the rows of a list and then each change, as Server-Sent Events (HTML Standard §9.2).
@@ -22,9 +24,12 @@ final class ChangeStream: @unchecked Sendable {
     private let api: HTTPAPI
     private let request: APIRequest
     private let kind: ListKind
+    private let slot: Quota.Reservation
     /// The client's rows: a digest of each row by its identity. The keys are bytes, because `String` treats some texts
     /// with different bytes as equal.
     private var known: [ByteKey: UInt64] = [:]
+    /// Counts `known`, if it is large.
+    private var knownBytes: Quota.Reservation?
     private var index: UInt64
     private var next: ByteBuffer?
 
@@ -42,16 +47,12 @@ final class ChangeStream: @unchecked Sendable {
                 "?stream is not supported for this path, only for "
                     + "keys, nodes, services, health, checks, sessions and the journal")
         }
-        // This must come before any property is set. If an initializer throws before all properties are set, `deinit`
-        // does not run.
-        try api.startWaiting()
+        self.slot = try api.startWaiting(request)
         self.api = api
         self.request = request
         self.kind = kind
         self.index = 0
     }
-
-    deinit { self.api.endWaiting() }
 
     /// Returns the headers with the stream, or the list's error.
     func response() async throws(APIError) -> APIResponse {
@@ -62,6 +63,7 @@ final class ChangeStream: @unchecked Sendable {
             let bound = "the limit is \(self.api.settings.maximumStreamRows): request a part of the list"
             throw APIError(400, "?stream: the list has \(rows.count) rows, \(bound)")
         }
+        try self.reserve(rows: rows.count)
         self.index = Self.index(of: answer)
         var events = self.changes(rows)
         if wanted == self.id {
@@ -77,6 +79,14 @@ final class ChangeStream: @unchecked Sendable {
         return response
     }
 
+    private func reserve(rows: Int) throws(APIError) {
+        let (size, lane): (Int, Lane) = (128 * rows, self.request.lane)
+        self.knownBytes = nil
+        if size <= HTTPAPI.unreservedBytes { return }
+        self.knownBytes = self.api.settings.responseBytes.reserve(size, for: lane.account.owner)
+        if self.knownBytes == nil { throw self.api.refusal(of: lane, by: .responseBytes) }
+    }
+
     // MARK: - Pieces
 
     private var isOver: Bool { Task.isCancelled || self.request.connection?.ending != nil }
@@ -88,7 +98,7 @@ final class ChangeStream: @unchecked Sendable {
             self.next = nil
             return first
         }
-        return await withTaskExecutorPreference(self.api.surroundings.executor ?? globalConcurrentExecutor) {
+        return await withTaskExecutorPreference(self.api.executor(for: self.request)) {
             await self.look()
         }
     }
@@ -109,6 +119,7 @@ final class ChangeStream: @unchecked Sendable {
         }
         // The list has become too long. The client gets the error when it reconnects.
         if rows.count > self.api.settings.maximumStreamRows { return nil }
+        do { try self.reserve(rows: rows.count) } catch { return nil }
         self.index = Self.index(of: answer)
         let events = self.changes(rows)
         return events.isEmpty ? ByteBuffer(string: ": \(self.index)\n\n") : self.encoded(events, forgetsID: false)

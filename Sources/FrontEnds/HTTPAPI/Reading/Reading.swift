@@ -1,6 +1,7 @@
 import AccessPolicy
 import ClusterAPI
 import Registry
+import Threads
 import Units
 
 /// The options of a read from its query string (see Consul's API documentation, "Blocking queries").
@@ -78,6 +79,7 @@ extension HTTPAPI {
         if request.onlyParks { return try self.parked(request, options, quick, query) ?? .undecided }
         var view: ReadView
         if let first = first.take() { view = first } else { view = try await self.firstView(request, options) }
+        try self.checkStillWanted(request)
         var answer = try query(view.registry)
         if options.index > 0 && answer.index <= options.index {
             var pause =
@@ -100,6 +102,7 @@ extension HTTPAPI {
                 try await self.waitForChange(of: watch, after: pause.seen, left, request)
                 view = try await self.next(after: pause, request, options)
                 if let response = quick?(view) { return response }
+                request.received.budget?.renew()
                 answer = try query(view.registry)
             }
         }
@@ -226,8 +229,8 @@ extension HTTPAPI {
     private func waitForChange(
         of watch: [WatchKey], after index: LogIndex, _ timeout: Nanoseconds, _ request: APIRequest
     ) async throws(APIError) {
-        try self.startWaiting()
-        defer { self.endWaiting() }
+        let slot: Quota.Reservation = try self.startWaiting(request)
+        defer { withExtendedLifetime(slot) {} }
         let change: @Sendable () async throws(ClusterError) -> Void
         if let topic = request.topic {
             let cluster = self.cluster

@@ -12,6 +12,10 @@ public struct ClientInfo: Sendable {
     var mayWrite = true
     /// The client's address, if its tokens cross a network unencrypted. Nil while access control is off.
     var exposedAddress: String?
+    /// True for HTTP/2, whose requests share a socket.
+    var isMultiplexed: Bool = false
+    /// Nil without a connection.
+    var recent: RecentLane?
 }
 
 extension HTTPAPI {
@@ -26,6 +30,7 @@ extension HTTPAPI {
     ///   - own: the address that the client has connected to.
     func clientInfo(of address: String, at own: String?, isEncrypted: Bool) -> ClientInfo {
         var client = ClientInfo(address: address)
+        client.recent = RecentLane()
         if let mayWrite = self.settings.mayWrite { client.mayWrite = mayWrite(address) }
         if !isEncrypted, self.callers.isEnabled, Self.isElsewhere(address, from: own) {
             client.exposedAddress = address

@@ -1,4 +1,5 @@
 import ClusterAPI
+import Fairness
 import FoundationEssentials
 import NIOCore
 import Protocol
@@ -23,18 +24,20 @@ extension HTTPAPI {
         case .failure(let error): return self.encode(fitting: error.response)
         case .success(let request):
             if let refusal = self.refuseTooLarge(request) { return self.encode(fitting: refusal) }
-            var response = await self.respond(to: request)
-            if !request.isFromAgent { response.isNotPlaced = false }
-            response = self.describeRefusal(request, response)
-            if let known = peer.last(ForwardedHeader.body), let cached = response.cached,
-                cached.plain.readableBytes >= ReceivedBodies.shortest
-            {
-                response.headers.append((ForwardedHeader.body, cached.tag))
-                if known == cached.tag { response.body = ByteBuffer() }
-            }
-            guard let origin else { return self.encode(fitting: await response.collected()) }
-            return await self.encode(collecting: response, for: origin)
+            let known: String? = peer.last(ForwardedHeader.body)
+            return await self.respondInTurn(to: request) { await self.encode($0, to: request, knownBody: known) }
         }
+    }
+
+    private func encode(_ response: APIResponse, to request: APIRequest, knownBody: String?) async -> PeerHTTPResponse {
+        var response: APIResponse = self.describeRefusal(request, response)
+        if !request.isFromAgent { response.isNotPlaced = false }
+        if let knownBody, let cached = response.cached, cached.plain.readableBytes >= ReceivedBodies.shortest {
+            response.headers.append((ForwardedHeader.body, cached.tag))
+            if knownBody == cached.tag { response.body = ByteBuffer() }
+        }
+        guard request.isFromAgent else { return self.encode(fitting: await response.collected()) }
+        return await self.encode(collecting: response, for: request)
     }
 
     /// Does the same without a task, for quick requests. `reply` is called once on `loop`. Returns false if nothing was done.
@@ -42,12 +45,13 @@ extension HTTPAPI {
         to peer: PeerHTTPRequest, origin: String, _ loop: any EventLoop,
         _ reply: @escaping @Sendable (PeerHTTPResponse) -> Void
     ) -> Bool {
-        guard case .success(let request) = self.request(peer, origin: origin), request.isQuick,
+        guard self.routes.mayAnswerOnLoop(isGet: false, target: peer.target),
+            case .success(let request) = self.request(peer, origin: origin), request.isQuick,
             // The server adds the header with an agent's proven id only on the general path. An agent's own must not count.
             request.originID.isEmpty, self.refuseTooLarge(request) == nil
         else { return false }
         return self.respondOnLoop(to: request, loop) {
-            reply(self.encode(self.describeRefusal(request, $0), for: origin))
+            reply(self.encode(self.describeRefusal(request, $0), for: request))
         }
     }
 
@@ -62,17 +66,23 @@ extension HTTPAPI {
         let named = peer.headers.first { equalsIgnoringCase($0.name.utf8, Self.originHeader.utf8) }?.value
         var agent = ForwardingAgent(node: origin ?? named, isAgent: origin != nil)
         if agent.isAgent {
+            agent.isOwnCall = named == nil
             agent.id = peer.last(ForwardedHeader.agentID) ?? ""
             agent.isAudited = peer.last(ForwardedHeader.audit) != nil
             agent.hasNewHistory = !target.query.isEmpty && peer.last(ForwardedHeader.newHistory) != nil
         }
         agent.timeLimit = peer.last(ForwardedHeader.timeLimit).flatMap { UInt32($0) }.map { .milliseconds(UInt64($0)) }
         let token = headers.token(unlessIn: target.query)
-        let received = ReceivedRequest(
-            APIMethod(peer.method), peer.target, target, headers, routes: self.routes,
-            token: agent.isAgent ? self.callers.forwarded(token) : token,
-            client: ClientInfo(address: peer.last(ForwardedHeader.client) ?? ""), agent: agent,
-            began: self.surroundings.now())
+        let received: ReceivedRequest
+        do throws(APIError) {
+            received = try ReceivedRequest(
+                APIMethod(peer.method), peer.target, target, headers, at: self,
+                token: agent.isAgent ? self.callers.forwarded(token) : token,
+                client: ClientInfo(address: peer.last(ForwardedHeader.client) ?? ""), agent: agent,
+                bodySize: peer.body.count)
+        } catch {
+            return .failure(error)
+        }
         var request = APIRequest(received, body: ByteBuffer(peer.body))
         request.number = RequestNumber(peer)
         if request.route?.body == .stream { request.stream = BodyStream(whole: request.body) }
@@ -86,7 +96,7 @@ extension HTTPAPI {
         return .text(413, self.tooLarge(size, for: kind))
     }
 
-    private func encode(collecting response: APIResponse, for agent: String) async -> PeerHTTPResponse {
+    private func encode(collecting response: APIResponse, for request: APIRequest) async -> PeerHTTPResponse {
         var response = response
         do {
             while let stream = response.stream,
@@ -101,19 +111,23 @@ extension HTTPAPI {
         } catch {
             return self.encode(fitting: .text(500, "reading the answer failed: \(error)"))
         }
-        return self.encode(response, for: agent)
+        return self.encode(response, for: request)
     }
 
-    private func encode(_ response: APIResponse, for agent: String) -> PeerHTTPResponse {
+    private func encode(_ response: APIResponse, for request: APIRequest) -> PeerHTTPResponse {
         if response.body.readableBytes <= self.settings.maximumForwardedBody.rawValue {
             return self.encode(fitting: response)
         }
-        let id: String = randomUUID(self.surroundings)
-        guard self.heldAnswers.hold(response, as: id, for: agent) else {
-            return self.encode(
-                fitting: APIError(429, "the server is sending too many large answers: try again", retryAfter: 1)
-                    .response)
+        let response: APIResponse = self.reserving(response, of: request)
+        if response.body.readableBytes > Self.unreservedBytes || response.status < 400 {
+            return self.hold(response, for: request.origin ?? "")
         }
+        return self.encode(fitting: response)
+    }
+
+    private func hold(_ response: APIResponse, for agent: String) -> PeerHTTPResponse {
+        let id: String = randomUUID(self.surroundings)
+        self.heldAnswers.hold(response, as: id, for: agent)
         var notice: APIResponse = response
         (notice.status, notice.stream) = (413, nil)
         notice.body = ByteBuffer(
@@ -197,7 +211,9 @@ extension HTTPAPI {
     /// Forwards a request that only the cluster can answer.
     func forward(_ request: APIRequest, by forwarder: any RequestForwarder) async throws(APIError) -> APIResponse {
         var body = request.body
-        if let stream = request.stream { body = try await self.collect(stream) }
+        var reservation: Quota.Reservation?
+        defer { withExtendedLifetime(reservation) {} }
+        if let stream = request.stream { (body, reservation) = try await self.collect(stream, in: request.lane) }
         var peer = self.passedOn(request, body: body)
         // The target of a blocking query is new each time.
         let mayRecur: Bool = request.has(.answersFromCache) && !request.isBlocking
@@ -236,7 +252,9 @@ extension HTTPAPI {
         }
     }
 
-    private func collect(_ stream: BodyStream) async throws(APIError) -> ByteBuffer {
+    private func collect(_ stream: BodyStream, in lane: Lane) async throws(APIError) -> (ByteBuffer, Quota.Reservation?)
+    {
+        let reservation: Quota.Reservation? = self.settings.requestBytes.reserve(0, for: lane.account.owner)
         var body = ByteBuffer()
         do {
             while var piece = try await stream.next() {
@@ -245,6 +263,9 @@ extension HTTPAPI {
                     error.closes = true
                     throw error
                 }
+                if reservation?.resize(to: body.readableBytes + piece.readableBytes) != true {
+                    throw self.refusal(of: lane, by: .requestBytes).closing
+                }
                 body.writeBuffer(&piece)
             }
         } catch let error as APIError {
@@ -252,7 +273,7 @@ extension HTTPAPI {
         } catch {
             throw .clientGone
         }
-        return body
+        return (body, reservation)
     }
 
     /// The time that a server may need to answer a request that does not wait for a change, including the transfer.

@@ -12,16 +12,8 @@ final class HTTP2Exchange: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = HTTP2Frame.FramePayload
 
-    /// The bytes of the large answers that the streams of one connection hold.
-    final class Backlog {
-        fileprivate var bytes: Int = 0
-    }
-
-    private let backlog: Backlog
-    /// This stream's part of the backlog.
-    private var share: Int = 0
-    private var isRead: Bool = false
-    private var isRefused: Bool = false
+    /// True when the client has the whole response.
+    private var isComplete: Bool = false
     private var hasRequest: Bool = false
     private var hasAnswer: Bool = false
     /// The bytes of the answer that the client has not taken yet.
@@ -29,15 +21,10 @@ final class HTTP2Exchange: ChannelDuplexHandler {
 
     /// A large body is written in pieces, so that the progress of a slow client shows.
     private static let pieceSize: Int = 1 << 16
-    private static let (largeAnswer, largestBacklog): (Int, Int) = (1 << 20, 128 << 20)
     /// RFC 9113 §8.2.2.
     private static let forbidden: Set<String> = [
         "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade",
     ]
-
-    init(_ backlog: Backlog) { self.backlog = backlog }
-
-    func handlerRemoved(context: ChannelHandlerContext) { self.backlog.bytes -= exchange(&self.share, with: 0) }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let isLast: Bool
@@ -46,8 +33,8 @@ final class HTTP2Exchange: ChannelDuplexHandler {
             isLast = frame.endStream
             // Later ones are trailers.
             if exchange(&self.hasRequest, with: true) { break }
+            if frame.headers.count > 1000 { return context.fireErrorCaught(HTTPParserError.headerOverflow) }
             guard let head = Self.head(frame.headers) else { return context.close(promise: nil) }
-            self.isRead = head.method == .GET
             context.fireChannelRead(self.wrapInboundOut(.head(head)))
         case .data(let frame):
             isLast = frame.endStream
@@ -62,7 +49,7 @@ final class HTTP2Exchange: ChannelDuplexHandler {
     /// Nil for a request that no request line could carry. Its target is passed on in one, during a migration.
     private static func head(_ fields: HPACKHeaders) -> HTTPRequestHead? {
         guard let method = fields.first(name: ":method"), let target = fields.first(name: ":path"),
-            [method, target].allSatisfy({ $0.utf8.allSatisfy { $0 > 0x20 && $0 != 0x7F } }), fields.count <= 1000
+            [method, target].allSatisfy({ $0.utf8.allSatisfy { $0 > 0x20 && $0 != 0x7F } })
         else { return nil }
         var head: HTTPRequestHead = HTTPRequestHead(
             version: .http1_0, method: HTTPMethod(rawValue: method), uri: target)
@@ -78,14 +65,9 @@ final class HTTP2Exchange: ChannelDuplexHandler {
 
     /// The first write has the whole head.
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        var bytes: ByteBuffer = self.isRefused ? ByteBuffer() : self.unwrapOutboundIn(data)
+        var bytes: ByteBuffer = self.unwrapOutboundIn(data)
         var frames: [HTTP2Frame.FramePayload] = []
-        if !self.hasAnswer, var fields = Self.fields(&bytes) {
-            if !self.reserve(fields.first(name: "content-length").flatMap { Int($0) } ?? 0) {
-                (self.isRefused, fields) = (true, [":status": "429", "content-type": "text/plain", "retry-after": "1"])
-                bytes = ByteBuffer(
-                    string: "This connection has too many large answers that are not read yet: try again\n")
-            }
+        if !self.hasAnswer, let fields = Self.fields(&bytes) {
             self.hasAnswer = fields.first(name: ":status") != "100"
             frames.append(.headers(HTTP2Frame.FramePayload.Headers(headers: fields)))
         }
@@ -100,15 +82,6 @@ final class HTTP2Exchange: ChannelDuplexHandler {
             last.assumeIsolated().whenComplete { _ in self.untaken -= size }
         }
         last.cascade(to: promise)
-    }
-
-    /// The first large answer always has room. So has that of a write, which has happened already.
-    private func reserve(_ size: Int) -> Bool {
-        guard self.isRead, size > Self.largeAnswer else { return true }
-        if self.backlog.bytes > 0, self.backlog.bytes + size > Self.largestBacklog { return false }
-        self.share = size
-        self.backlog.bytes += size
-        return true
     }
 
     private static func fields(_ bytes: inout ByteBuffer) -> HPACKHeaders? {
@@ -129,9 +102,16 @@ final class HTTP2Exchange: ChannelDuplexHandler {
 
     /// Any other closing resets the stream, which shows the client that the answer is incomplete.
     func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        if self.isComplete, context.channel.isActive {
+            // The client is still sending a body that nobody needs (RFC 9113 §8.1).
+            self.isComplete = false
+            return context.writeAndFlush(self.wrapOutboundOut(.rstStream(.noError)), promise: promise)
+        }
         guard mode == .output, self.hasAnswer else { return context.close(promise: promise) }
         let end: HTTP2Frame.FramePayload.Data = HTTP2Frame.FramePayload.Data(
             data: .byteBuffer(ByteBuffer()), endStream: true)
-        context.writeAndFlush(self.wrapOutboundOut(.data(end)), promise: promise)
+        let sent: EventLoopFuture<Void> = context.writeAndFlush(self.wrapOutboundOut(.data(end)))
+        sent.assumeIsolated().whenSuccess { self.isComplete = true }
+        sent.cascade(to: promise)
     }
 }

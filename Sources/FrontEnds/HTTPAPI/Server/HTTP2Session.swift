@@ -1,5 +1,6 @@
 import NIOCore
 import NIOHTTP2
+import Sockets
 
 /// One connection with HTTP/2 (RFC 9113). Each stream is served like a connection with one request, by the same code and with the
 /// same limits. This handler ends the whole connection: when it is idle or broken, or when the listener shuts down.
@@ -14,7 +15,7 @@ final class HTTP2Session: ChannelInboundHandler {
     private var context: ChannelHandlerContext?
     /// The streams that are open, or whose request is not finished.
     private let streams: AcceptedConnections = AcceptedConnections()
-    private let backlog: HTTP2Exchange.Backlog = HTTP2Exchange.Backlog()
+    let failure = HTTP2Failure()
     private var open: Int = 0
     private var idleSince: NIODeadline = .now()
     private var isParting: Bool = false
@@ -31,9 +32,10 @@ final class HTTP2Session: ChannelInboundHandler {
 
     func serve(_ stream: any Channel) throws {
         let api: HTTPAPI = self.pipeline.api
-        let exchange: HTTP2Exchange = HTTP2Exchange(self.backlog)
+        let exchange = HTTP2Exchange()
         let connection: HTTPConnection = HTTPConnection(api: api, sweep: self.pipeline.sweeps.sweep(of: self.loop))
         (connection.client, connection.exchange) = (self.client, exchange)
+        connection.client.isMultiplexed = true
         connection.refusal = self.refusal ?? api.clients.admit(stream: stream, atLeast: self.limits.streams)
         try stream.pipeline.syncOperations.addHandler(exchange)
         self.streams.add(stream, until: try connection.serve(stream))
@@ -88,8 +90,7 @@ final class HTTP2Session: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // Such an error concerns only one request.
-        if error is NIOHTTP2Errors.StreamError { return }
-        context.close(promise: nil)
+        // Any other error concerns only one request.
+        if self.failure.isFatal { context.close(promise: nil) }
     }
 }

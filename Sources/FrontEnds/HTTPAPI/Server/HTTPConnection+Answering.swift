@@ -1,3 +1,4 @@
+import Fairness
 import Logging
 import NIOCore
 import NIOHTTP1
@@ -6,15 +7,23 @@ import Threads
 extension HTTPConnection {
     /// Up to this size in bytes, the headers and the body are sent in one buffer.
     private static let copiedBodyMax = 4096
+    private static let pieceSize: Int = 120 << 10
 
     /// All earlier requests are answered.
     func dispatch(_ incoming: Incoming, _ context: ChannelHandlerContext) {
         switch incoming {
-        case .request(let head, let body):
-            self.begin(head, context)
-            if !self.answerOnLoop(head, body, context) { self.answerInTask(head, body, nil, context) }
+        case .request(let head, let body, let reservation):
+            self.begin(head, reservation, context)
+            if self.sweep.turns.admit() { return self.answer(head, body, context) }
+            self.sweep.turns.wait(as: self.api.lane(of: head, from: self.client).ownerOnLoop) {
+                if self.isAnswering { self.answer(head, body, context) }
+            }
+        case .noRoom(let head):
+            self.begin(head, nil, context)
+            let refusal: APIError = self.api.refusal(of: self.api.lane(of: head, from: self.client), by: .requestBytes)
+            self.finish(refusal.closing.response, AnswerForm(head), context)
         case .streamed(let head):
-            self.begin(head, context)
+            self.begin(head, nil, context)
             self.bodyIsOpen = true
             let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
             let loop = context.eventLoop
@@ -23,10 +32,10 @@ extension HTTPConnection {
             }
             self.answerInTask(head, ByteBuffer(), stream, context)
         case .tooLarge(let head, let size):
-            self.begin(head, context)
+            self.begin(head, nil, context)
             self.finish(self.api.refuseTooLarge(head, size: size), AnswerForm(head), context)
         case .malformed(let head, let complaint):
-            self.begin(head, context)
+            self.begin(head, nil, context)
             var refusal = APIResponse(
                 status: 400, content: .text, body: ByteBuffer(string: "400 Bad Request: \(complaint)"))
             refusal.closes = true
@@ -45,12 +54,17 @@ extension HTTPConnection {
         }
     }
 
-    private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
+    private func begin(_ head: HTTPRequestHead, _ reservation: Quota.Reservation?, _ context: ChannelHandlerContext) {
+        self.current = (head, reservation)
         self.isAnswering = true
         if self.api.logger.logLevel <= .debug {
             // On a stream of HTTP/2, `context.remoteAddress` ends the process.
             self.note = RequestLogEntry(head, from: context.channel.remoteAddress, routes: self.api.routes)
         }
+    }
+
+    private func answer(_ head: HTTPRequestHead, _ body: ByteBuffer, _ context: ChannelHandlerContext) {
+        if !self.answerOnLoop(head, body, context) { self.answerInTask(head, body, nil, context) }
     }
 
     private func answerOnLoop(_ head: HTTPRequestHead, _ body: ByteBuffer, _ context: ChannelHandlerContext) -> Bool {
@@ -78,10 +92,16 @@ extension HTTPConnection {
     ) {
         let link = ConnectionLink(self, context)
         self.tasks += 1
-        Task.immediate(executorPreference: EventLoopExecutor(context.eventLoop)) {
+        self.startedTasks += 1
+        let number: Int = self.startedTasks
+        let task: Task<Void, Never> = Task.immediate(executorPreference: EventLoopExecutor(context.eventLoop)) {
             await link.send(await answer(), form)
             link.end()
         }
+        // The task may have ended already, and a pipelined request may have begun.
+        guard number == self.startedTasks, self.tasks > 0, self.current?.head.method == .GET else { return }
+        self.reading = task
+        if self.inputHasEnded { self.cancelReadSoon(context) }
     }
 
     func finish(_ response: APIResponse, _ form: AnswerForm, _ context: ChannelHandlerContext) {
@@ -91,8 +111,33 @@ extension HTTPConnection {
         if response.stream != nil, form.hasBody { return self.start(form, context) { response } }
         let endsBody = response.stream != nil && !form.mayBeChunked
         let isLast = form.closes || response.closes || endsBody || self.signal.ending == .draining
+        if form.hasBody, response.body.readableBytes > HTTPAPI.unreservedBytes, !self.isShared(response) {
+            return self.finish(large: response, form, closes: isLast, context)
+        }
         self.write(response, form, closes: isLast, context)
         self.answered(response.status, closes: isLast, context: context)
+    }
+
+    /// True for a short list whose memory belongs to the cache. The connection takes no further request while it is unread.
+    private func isShared(_ response: APIResponse) -> Bool {
+        response.cached != nil && response.body.readableBytes <= Self.pieceSize && self.exchange == nil
+    }
+
+    private func finish(large response: APIResponse, _ form: AnswerForm, closes: Bool, _ context: ChannelHandlerContext)
+    {
+        guard let head = self.current?.head else { return }
+        let counted: APIResponse =
+            self.api.reserving(response, isRead: head.method == .GET, for: self.api.lane(of: head, from: self.client))
+            ?? .lostResult
+        guard let reservation = counted.reservation else { return self.finish(counted, form, context) }
+        let lines: ByteBuffer = response.encodedHead(
+            contentLength: response.body.readableBytes, isChunked: form.mayBeChunked, closes: closes,
+            policy: self.api.defaultPolicy, common: self.api.settings.responseHeaders)
+        context.write(self.wrapOutboundOut(lines), promise: nil)
+        self.send(pieces: response.body, reservation, context) { [status = response.status] result in
+            guard case .success = result else { return context.close(promise: nil) }
+            self.answered(status, closes: closes, context: context)
+        }
     }
 
     /// The connection does nothing until something changes.
@@ -136,10 +181,41 @@ extension HTTPConnection {
         }
     }
 
+    /// Writes a piece when the socket has taken the one before. TLS would otherwise copy the whole body at once, and keep a buffer
+    /// of that size as long as the connection lasts.
+    private func send(
+        pieces bytes: ByteBuffer, _ reservation: Quota.Reservation, _ context: ChannelHandlerContext,
+        _ done: @escaping (Result<Void, any Error>) -> Void
+    ) {
+        guard self.isAnswering else { return done(.failure(ChannelError.ioOnClosedChannel)) }
+        var rest: ByteBuffer = bytes
+        let piece: ByteBuffer = rest.readSlice(length: min(bytes.readableBytes, Self.pieceSize)) ?? ByteBuffer()
+        (self.isSendingPieces, self.lastActivity) = (true, .now())
+        context.writeAndFlush(self.wrapOutboundOut(piece)).assumeIsolated().whenComplete { [rest] result in
+            if case .success = result, rest.readableBytes > 0 {
+                return self.sweep.turns.wait(as: reservation.owner, cost: 8) {
+                    self.send(pieces: rest, reservation, context, done)
+                }
+            }
+            self.isSendingPieces = false
+            done(result)
+        }
+    }
+
     /// Fulfilled as soon as the socket can accept more.
     fileprivate func send(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) -> EventLoopFuture<Void> {
         guard self.isAnswering else { return context.eventLoop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
         self.lastActivity = .now()
+        self.reading = nil
+        if bytes.readableBytes > HTTPAPI.unreservedBytes, let head = self.current?.head {
+            let lane: Lane = self.api.lane(of: head, from: self.client)
+            guard
+                let reservation = self.api.settings.responseBytes.reserve(bytes.readableBytes, for: lane.account.owner)
+            else { return context.eventLoop.makeFailedFuture(self.api.refusal(of: lane, by: .responseBytes)) }
+            let sent: EventLoopPromise<Void> = context.eventLoop.makePromise()
+            self.send(pieces: bytes, reservation, context) { sent.completeWith($0) }
+            return sent.futureResult
+        }
         let output = self.wrapOutboundOut(bytes)
         if !context.channel.isWritable { return context.writeAndFlush(output) }
         context.writeAndFlush(output, promise: nil)

@@ -41,6 +41,8 @@ extension HTTPConnection {
         self.sweep.remove(self)
         self.heads.takePlain = nil
         self.parting?.cancel()
+        self.reading.take()?.cancel()
+        (self.state, self.collected) = (.discarding, nil)
         self.isAnswering = false
         self.waiting.removeAll()
         self.endInput()
@@ -60,6 +62,7 @@ extension HTTPConnection {
             note.log(status, to: self.api.logger)
         }
         self.unanswered -= 1
+        (self.current, self.reading) = (nil, nil)
         if closes || (self.isDraining && self.unanswered == 0) { self.lingerThenClose(context: context) }
         // This must come last. Otherwise the flush above could trigger answers to further requests before the
         // connection closes.
@@ -106,6 +109,7 @@ extension HTTPConnection {
         if case .inputClosed? = event as? ChannelEvent {
             self.signal.end(.closed)
             self.endInput()
+            self.cancelReadSoon(context)
             self.close(context)
         } else if event is ChannelShouldQuiesceEvent {
             // From now on, answers say that the connection will close.
@@ -114,6 +118,14 @@ extension HTTPConnection {
             return
         }
         context.fireUserInboundEventTriggered(event)
+    }
+
+    /// A client that has gone looks like one that has only closed its own side, and still reads. That one gets a little time.
+    func cancelReadSoon(_ context: ChannelHandlerContext) {
+        guard let task = self.reading else { return }
+        context.eventLoop.assumeIsolated().scheduleTask(in: self.limits.halfClosed) { [weak self] in
+            if self?.reading == task { task.cancel() }
+        }
     }
 
     /// Closes the connection as soon as no request is active.
@@ -170,7 +182,7 @@ extension HTTPConnection {
     private func isOverdue(isWritable: Bool) -> Bool {
         let passed = NIODeadline.now() - self.lastActivity
         // The answer uses memory while the client does not read it.
-        if (!isWritable || self.isClosing) && passed > self.limits.writing { return true }
+        if (!isWritable || self.isClosing || self.isSendingPieces) && passed > self.limits.writing { return true }
         if self.unanswered > 0 {
             // The request waits for the rest of its body.
             guard case .streaming = self.state, self.unanswered == 1, self.awaitsInput else { return false }

@@ -1,10 +1,15 @@
+import Fairness
 import NIOCore
 import NIOHTTP1
+import Threads
 import Units
 
 /// The parts of requests that wait until earlier ones are answered.
 enum Incoming {
-    case request(HTTPRequestHead, ByteBuffer)
+    /// Only a large request has a reservation.
+    case request(HTTPRequestHead, ByteBuffer, Quota.Reservation?)
+    /// The caller has too many bytes in requests. The rest is not read.
+    case noRoom(HTTPRequestHead)
     /// The body follows as several `chunk`s and one `end`.
     case streamed(HTTPRequestHead)
     case chunk(ByteBuffer)
@@ -74,6 +79,15 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
     var isAnswering = false
     /// The log entry for the request, if the log level requires one.
     var note: RequestLogEntry?
+    /// The request that is being answered. Its task is known only until the response begins, and only if it reads.
+    var current: (head: HTTPRequestHead, reservation: Quota.Reservation?)?
+    var reading: Task<Void, Never>?
+    /// The number of tasks that were ever started.
+    var startedTasks: Int = 0
+    /// Counts the request that is being collected.
+    var collected: Quota.Reservation?
+    /// True while a large body leaves in pieces.
+    var isSendingPieces: Bool = false
     var isPassing = false
     var waiting: [Incoming] = []
     /// True while more pieces of a body will follow for the current or last answered request.
@@ -126,9 +140,10 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
         self.awaitsInput = false
         self.api.settings.fastPathCounts?.note(.plainRequest)
         if case .idle = self.state, request.head.hostComplaint == nil,
-            case .collect(let limit) = self.api.bodyRule(for: request.head), request.body.readableBytes <= limit
+            case .collect(let limit) = self.api.bodyRule(for: request.head), request.body.readableBytes <= limit,
+            request.head.uri.utf8.count + request.body.readableBytes <= HTTPAPI.unreservedBytes
         {
-            return self.accept(.request(request.head, request.body), context: context)
+            return self.accept(.request(request.head, request.body, nil), context: context)
         }
         self.receive(head: request.head, context: context)
         if request.body.readableBytes > 0 { self.receive(piece: request.body, context: context) }
@@ -150,7 +165,7 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
             if let announced = head.contentLength, announced > limit {
                 self.state = .discarding
                 self.accept(.tooLarge(head, size: announced), context: context)
-            } else {
+            } else if self.reserve(head.size, for: head, context) {
                 self.state = .collecting(head, ByteBuffer(), limit: limit)
                 self.continueIfAsked(head, context: context)
             }
@@ -166,6 +181,7 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
                 self.accept(.tooLarge(head, size: size), context: context)
                 return
             }
+            guard self.reserve(head.size + size, for: head, context) else { return }
             // With a second reference to the buffer, the append would copy it.
             self.state = .idle
             if body.readableBytes == 0 {
@@ -180,11 +196,25 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
         }
     }
 
+    /// Counts the bytes that have arrived. An announced length costs nothing.
+    /// - Returns: false if the request was refused.
+    private func reserve(_ size: Int, for head: HTTPRequestHead, _ context: ChannelHandlerContext) -> Bool {
+        if size <= HTTPAPI.unreservedBytes { return true }
+        if self.collected == nil {
+            self.collected = self.api.settings.requestBytes.reserve(
+                0, for: self.api.lane(of: head, from: self.client).account.owner)
+        }
+        if self.collected?.resize(to: size) == true { return true }
+        (self.state, self.collected) = (.discarding, nil)
+        self.accept(.noRoom(head), context: context)
+        return false
+    }
+
     private func receiveEnd(context: ChannelHandlerContext) {
         switch self.state {
         case .collecting(let head, let body, limit: _):
             self.state = .idle
-            self.accept(.request(head, body), context: context)
+            self.accept(.request(head, body, self.collected.take()), context: context)
         case .streaming:
             self.state = .idle
             self.pass(.end, context: context)
@@ -276,7 +306,7 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
             self.wantsPiece = nil
             self.bodyIsOpen = false
             wants.succeed(nil)
-        case .request?, .streamed?, .tooLarge?, .malformed?, .unreadable?, nil:
+        case .request?, .streamed?, .noRoom?, .tooLarge?, .malformed?, .unreadable?, nil:
             guard self.inputHasEnded else { return }
             self.wantsPiece = nil
             wants.fail(ChannelError.inputClosed)
@@ -285,6 +315,11 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
 }
 
 extension HTTPRequestHead {
+    /// About the bytes that it takes in memory.
+    fileprivate var size: Int {
+        self.headers.reduce(self.uri.utf8.count) { $0 + $1.name.utf8.count + $1.value.utf8.count + 32 }
+    }
+
     /// Nil when the header is missing or not a number.
     var contentLength: Int? { self.headers.first(name: "content-length").flatMap { Int($0) } }
 

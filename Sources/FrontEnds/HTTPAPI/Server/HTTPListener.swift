@@ -19,6 +19,8 @@ public struct ConnectionLimits: Sendable {
     /// How long a connection without a request stays open when the listener shuts down. A client that sends a request
     /// in this time still gets an answer, which says that the connection will close.
     public var parting: TimeAmount = .seconds(1)
+    /// How long a read goes on after its client has closed its side of the connection.
+    public var halfClosed: TimeAmount = .seconds(2)
     public var headers = 80 * 1024
     /// The most requests at a time on one connection with HTTP/2.
     public var streams: Int = 4096

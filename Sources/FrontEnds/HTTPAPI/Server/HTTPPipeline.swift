@@ -68,7 +68,7 @@ public struct HTTPPipeline: Sendable {
         ) { stream in
             stream.eventLoop.makeCompletedFuture { try bound.value.serve(stream) }
         }
-        try channel.pipeline.syncOperations.addHandlers(frames, session)
+        try channel.pipeline.syncOperations.addHandlers(session.failure, frames, session)
         return channel.closeFuture.flatMap { bound.value.workEnds() }
     }
 }

@@ -3,6 +3,7 @@ import FoundationEssentials
 import NIOCore
 import Protocol
 import Synchronization
+import Threads
 import Units
 
 /// The answers on a server that are too large for one message between nodes. The client agent fetches one part after the other, as
@@ -14,7 +15,7 @@ final class HeldAnswers: Sendable {
         /// It follows the body.
         let stream: BodyStream?
         /// The body's memory is freed as a whole.
-        let size: Int
+        let reservation: Quota.Reservation?
         var askedAt: ContinuousClock.Instant = .now
     }
 
@@ -24,26 +25,16 @@ final class HeldAnswers: Sendable {
     static let dropping: String = "DROP"
 
     private static let partSize: Int = 1 << 20
-    private static let mostAnswers: Int = 64
-    /// The first answer is held whatever its size is.
-    private static let mostBytes: Int = 512 << 20
     /// An agent gives its client a minute to read. An agent of an older version never asks.
     private static let (firstTimeLimit, timeLimit): (Duration, Duration) = (.seconds(10), .seconds(80))
 
     private let held: Mutex<[String: Held]> = Mutex([:])
 
-    /// - Returns: false if there is no room.
-    func hold(_ response: APIResponse, as id: String, for agent: String) -> Bool {
-        let answer: Held = Held(
-            agent: agent, body: response.body, stream: response.stream, size: response.body.readableBytes)
-        let isHeld: Bool = self.held.withLock { held in
-            let bytes: Int = held.values.reduce(answer.size) { $0 + $1.size }
-            guard held.isEmpty || held.count < Self.mostAnswers && bytes <= Self.mostBytes else { return false }
-            held[id] = answer
-            return true
-        }
-        if isHeld { Task { [first = answer.askedAt] in await self.expire(id, heldAt: first) } }
-        return isHeld
+    /// The reservations of the responses bound this table.
+    func hold(_ response: APIResponse, as id: String, for agent: String) {
+        let answer = Held(agent: agent, body: response.body, stream: response.stream, reservation: response.reservation)
+        self.held.withLock { $0[id] = answer }
+        Task { [first = answer.askedAt] in await self.expire(id, heldAt: first) }
     }
 
     private func expire(_ id: String, heldAt: ContinuousClock.Instant) async {
@@ -75,7 +66,9 @@ final class HeldAnswers: Sendable {
             {
                 if var piece = try await open.next() { part.writeBuffer(&piece) } else { stream = nil }
                 if stream == nil {
-                    self.held.withLock { $0[id] = Held(agent: agent, body: ByteBuffer(), stream: nil, size: 0) }
+                    self.held.withLock {
+                        $0[id] = Held(agent: agent, body: ByteBuffer(), stream: nil, reservation: nil)
+                    }
                 }
             }
         } catch {

@@ -1,3 +1,4 @@
+import Fairness
 import NIOCore
 import Synchronization
 
@@ -7,10 +8,13 @@ final class IdleSweep {
     private let loop: any EventLoop
     private let interval: TimeAmount
     private var connections: [ObjectIdentifier: (connection: HTTPConnection, context: ChannelHandlerContext)] = [:]
+    /// The same connections take turns here.
+    let turns: LoopTurns
     private var isScheduled = false
 
     init(_ loop: any EventLoop, every interval: TimeAmount) {
         self.loop = loop
+        self.turns = LoopTurns(loop)
         self.interval = interval
     }
 

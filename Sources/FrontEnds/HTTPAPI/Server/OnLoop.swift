@@ -1,4 +1,5 @@
 import ClusterAPI
+import Fairness
 import NIOCore
 import NIOHTTP1
 import Protocol
@@ -19,7 +20,8 @@ extension HTTPAPI {
         if !request.acceptsGzip { return self.respondOnLoop(to: request, loop, reply) }
         return self.respondOnLoop(to: request, loop) { response in
             if response.isQuicklyCompressed { return reply(response.compressed) }
-            Task(executorPreference: self.elsewhere) {
+            let response: APIResponse = self.reserving(response, of: request)
+            Task(executorPreference: self.executor(for: request)) {
                 let compressed = response.compressed
                 loop.execute { reply(compressed) }
             }
@@ -71,8 +73,10 @@ extension HTTPAPI {
             let options = try? ReadOptions(request.query, self.settings), options.index == 0
         else { return false }
         var request = request
-        // The rights may have changed since the key was made.
-        guard let next = try? self.dispatch(&request), request.caller === caller else { return false }
+        // The rights may have changed since the key was made. A request that goes on to the general path would count twice for a rate.
+        guard !self.rateLimiter.isOn, let next = try? self.dispatch(&request), request.caller === caller else {
+            return false
+        }
         let list: CachedList = CachedList(key: key, headerRules: headerRules, options: options)
         switch next {
         case .handle(let route):
@@ -111,12 +115,12 @@ extension HTTPAPI {
                 return finish(response)
             }
             // The list has changed. Writing it may take longer.
-            Task(executorPreference: self.elsewhere) {
+            Task(executorPreference: self.executor(for: request)) {
                 var request = request
                 request.foundView = view
                 let response: APIResponse
                 do throws(APIError) {
-                    response = try await route.handler(self, request)
+                    response = self.reserving(try await route.handler(self, request), of: request)
                 } catch {
                     response = error.response
                 }
@@ -132,7 +136,7 @@ extension HTTPAPI {
     ) throws(APIError) {
         if try self.check(command, request) { return try self.submit(command, request, loop, reply) }
         // This server has just started, so the check must wait for its state.
-        Task(executorPreference: self.elsewhere) {
+        Task(executorPreference: self.executor(for: request)) {
             let result: Result<LogResult, APIError>
             do throws(APIError) {
                 result = .success(try await self.propose(command, request))

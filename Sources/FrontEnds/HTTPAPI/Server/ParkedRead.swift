@@ -34,6 +34,7 @@ final class ParkedRead: Sendable {
     private let api: HTTPAPI
     private let server: any ServerAPI
     private let waiting: APIRequest
+    private let slot: Quota.Reservation
     private let token: CallerWatch?
     private let pause: BlockingWait
     private let watch: [WatchKey]
@@ -47,9 +48,7 @@ final class ParkedRead: Sendable {
         unconfirmed: ReadOptions? = nil
     ) throws(APIError) {
         let server = try api.server
-        // This must come before any property is set. If an initializer throws before all properties are set, `deinit`
-        // does not run.
-        try api.startWaiting(wasAdmitted: request.pause != nil)
+        self.slot = try api.startWaiting(request, wasAdmitted: request.pause != nil)
         self.api = api
         self.server = server
         var request = request.withoutBody
@@ -63,8 +62,6 @@ final class ParkedRead: Sendable {
         self.unconfirmed = unconfirmed
         api.settings.fastPathCounts?.note(.parkedRead)
     }
-
-    deinit { self.api.endWaiting() }
 
     /// The request for the routes. It waits no longer if its token has ended or has other rights.
     var request: APIRequest {

@@ -60,7 +60,7 @@ extension HTTPAPI {
     /// Returns the answer as it is sent, which includes compression.
     func answer(_ request: APIRequest) async -> APIResponse {
         let mayWait = request.method == .get && request.query.has("index") && request.pause == nil
-        if mayWait, request.mayPark {
+        if mayWait, request.mayPark, request.mayParkOnLoop {
             var first = request
             first.onlyParks = true
             let response = await self.respond(to: first)
@@ -69,20 +69,20 @@ extension HTTPAPI {
             }
         }
         // A long list must not delay the other connections of this event loop.
-        if !request.isQuick, !self.isCached(request) {
-            return await withTaskExecutorPreference(self.elsewhere) {
-                let response = await self.respond(to: request)
-                return request.acceptsGzip ? response.compressed : response
-            }
+        if !request.isQuick, !self.isCached(request), !self.onlyForwards(request) {
+            return await self.respondInTurn(to: request) { request.acceptsGzip ? $0.compressed : $0 }
         }
-        let response = await self.respond(to: request)
+        let response: APIResponse = self.reserving(await self.respond(to: request), of: request)
         if !request.acceptsGzip { return response }
         if response.isQuicklyCompressed { return response.compressed }
-        return await withTaskExecutorPreference(self.elsewhere) { response.compressed }
+        return await withTaskExecutorPreference(self.executor(for: request)) { response.compressed }
     }
 
-    /// For work that takes too long for an event loop.
-    var elsewhere: any TaskExecutor { self.surroundings.executor ?? globalConcurrentExecutor }
+    /// True if a client agent only passes the request on. It then counts the response as soon as that arrives.
+    private func onlyForwards(_ request: APIRequest) -> Bool {
+        guard let route = request.route, self.forwarder(for: route) != nil else { return false }
+        return (route.view == nil || !request.asksForView) && !request.query.has("stream")
+    }
 
     func request(
         _ head: HTTPRequestHead, body: ByteBuffer, stream: BodyStream?, connection: ConnectionSignal?,
@@ -102,10 +102,15 @@ extension HTTPAPI {
             }
         }
         let headers = RequestHeaders(head.headers)
-        let received = ReceivedRequest(
-            APIMethod(head.method), head.uri, target, headers, routes: self.routes,
-            token: headers.token(unlessIn: target.query),
-            client: client, began: self.surroundings.now(), isAlwaysPretty: self.settings.isPretty)
+        let received: ReceivedRequest
+        do throws(APIError) {
+            received = try ReceivedRequest(
+                APIMethod(head.method), head.uri, target, headers, at: self,
+                token: headers.token(unlessIn: target.query),
+                client: client, bodySize: body.readableBytes, isOnLoop: connection == nil)
+        } catch {
+            return .failure(error)
+        }
         if let address = client.exposedAddress, !received.token.isEmpty,
             let refusal = self.noteExposedToken(of: address)
         {
@@ -116,6 +121,11 @@ extension HTTPAPI {
 }
 
 extension APIRequest {
+    /// Only the handlers with a fast path know how to keep their first look short.
+    fileprivate var mayParkOnLoop: Bool {
+        self.received.budget == nil && (self.route?.onLoop != nil || self.has(.answersFromCache))
+    }
+
     /// True for a request that has a handler for the event loop and does not wait. It takes only microseconds of work.
     /// Parameters that are not named here, also those of later versions, send a request to the general path.
     var isQuick: Bool {

@@ -18,6 +18,8 @@ public struct Trouble: Sendable, Equatable, Codable {
         case ownTokenRefused
         /// The client's address.
         case clientTokenRefused
+        /// The client agent through which the caller's requests come; "" for none.
+        case callerSlowed
         /// The id of the proxy.
         case proxyRefused, proxyIncomplete, proxyAbsent
         /// The address of a server that a client agent can't call.
@@ -60,6 +62,11 @@ extension [Trouble] {
     /// An operator learns that an agent can't write the catalog, even if the service's name stays hidden.
     public func seen(by caller: Caller) -> [Trouble] {
         self.compactMap { trouble in
+            if trouble.kind == .callerSlowed {
+                let seesNode: Bool = trouble.object.isEmpty || caller.permits(.read(.node, trouble.object))
+                if seesNode, caller.permits(.init(.read, .acl, .single)) { return trouble }
+                return Trouble(.callerSlowed, "", "its name needs acl:read and node:read")
+            }
             if trouble.services.allSatisfy({ caller.permits(.read(.service, $0)) }) { return trouble }
             guard trouble.kind == .registrationDenied || trouble.kind == .registrationRefused else { return nil }
             return Trouble(trouble.kind, "", "it is a service that your token may not read")

@@ -165,6 +165,12 @@ extension ClusterFacts {
                 command:
                     Shell.line("sudo ss -tnp dst \(object.contains(":") ? "[\(object)]" : object)")
             )
+        case .callerSlowed:
+            Advice(
+                code: "caller-slowed", headline: "A caller is being slowed on",
+                remedy: "Find the program, and let it ask for less. "
+                    + Self.token("agent:read for that node, and acl:read"),
+                command: "serai top -token-file operator.token")
         case .proxyRefused:
             Advice(
                 code: "proxy-unconfigured", headline: "Proxies get no configuration, because they are refused, on",

@@ -5,6 +5,7 @@ import Backups
 import ClusterAPI
 import Diagnosis
 import Doctor
+import Fairness
 import LocalAgent
 import MeshCA
 import Server
@@ -23,7 +24,8 @@ struct AgentDoctor: Sendable {
     ) {
         let check: SelfCheck = SelfCheck(
             folder: node.configuration.dataDirectory, agent: local, proxies: { await mesh.proxies() },
-            certificates: { await mesh.otherCertificates() + mesh.certificates.manager.certificates() })
+            certificates: { await mesh.otherCertificates() + mesh.certificates.manager.certificates() },
+            slowed: { await Self.slowedCallers(node.accounts, callers) })
         switch node.role {
         case .server(let server):
             // The rules of the server's features, one on each line.
@@ -47,5 +49,17 @@ struct AgentDoctor: Sendable {
             self.gatherer = Gatherer(link, check: check, examiner: nil)
             self.work = { await sender.run() }
         }
+    }
+
+    private static func slowedCallers(_ accounts: Accounts, _ callers: any CallerDirectory) async -> [Trouble] {
+        var troubles: [Trouble] = []
+        for (account, limit) in accounts.slowed(at: SystemClock.now()).prefix(3) {
+            let (accessor, label): (String, String) = await account.credential.names(by: callers)
+            var who: String = accessor.isEmpty ? "a client with \(label)" : "token \(accessor)"
+            if !account.address.isEmpty { who += " at \(account.address)" }
+            if !account.node.isEmpty { who += " through \(account.node)" }
+            troubles.append(Trouble(.callerSlowed, account.node, "\(who) has used up its share of \(limit.rawValue)"))
+        }
+        return troubles
     }
 }

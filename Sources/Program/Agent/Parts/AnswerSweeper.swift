@@ -1,8 +1,9 @@
 import ClusterAPI
+import Fairness
 import HTTPAPI
 import Units
 
-/// Frees the cached answers of HTTP and DNS that nobody asks for.
+/// Frees the cached answers of HTTP and DNS that nobody asks for, and the accounts of callers that have gone.
 struct AnswerSweeper {
     let http: HTTPAPI
     let names: DNSListeners
@@ -15,6 +16,7 @@ struct AnswerSweeper {
     private func run() async {
         var last: Instant = SystemClock.now()
         while (try? await Task.sleep(nanoseconds: 30_000_000_000)) != nil {
+            self.http.accounts.removeUnused(at: SystemClock.now())
             guard SystemClock.now().since(last) >= Self.idleTime else { continue }
             last = SystemClock.now()
             self.http.removeUnusedAnswers()

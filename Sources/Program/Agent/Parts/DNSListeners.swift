@@ -22,7 +22,8 @@ struct DNSListeners: NodePart {
                 callers: access.callers, audit: audit, token: access.tokenForNames,
                 ownRows: { await local.ownRows(of: $0, over: $1) }, group: node.group, logger: node.logger,
                 seed: DNSServer.countingSeeds(),
-                wallTime: { UInt32(truncatingIfNeeded: SystemClock.wallTime() / 1_000_000_000) }, times: times)
+                wallTime: { UInt32(truncatingIfNeeded: SystemClock.wallTime() / 1_000_000_000) }, times: times,
+                accounts: node.accounts)
         }
         self.listening =
             try configuration.ports.dns.map { port in

@@ -1,5 +1,6 @@
 import AgentConfig
 import ConsulTakeover
+import Fairness
 import HTTPAPI
 import Logging
 import Sockets
@@ -86,8 +87,11 @@ final class HTTPListeners: NodePart {
     }
 
     func prepareReload(to new: AgentConfiguration) throws -> ReloadStep? {
-        guard let tls = try new.https.map({ try ServerTLS($0) }) else { return nil }
-        return { self.tls.withLock { $0 }?.reload(tls) }
+        let tls: ServerTLS? = try new.https.map { try ServerTLS($0) }
+        return {
+            self.http.rateLimiter.reload(new.http.rates)
+            if let tls { self.tls.withLock { $0 }?.reload(tls) }
+        }
     }
 
     func stop(_ stage: StopStage) async {

@@ -47,7 +47,7 @@ struct PeerPort: NodePart, ServerServices {
     }
 
     func answer(_ question: PeerDNSRequest, from agent: String, token: String) async -> [UInt8] {
-        await self.names.answer(
+        await self.names.answerInTurn(
             packet: [UInt8](question.packet), overTCP: question.tcp, client: [UInt8](question.client), from: agent,
             token: token)
     }

@@ -1,0 +1,112 @@
+# takes: 30 s
+"""One greedy caller at a client agent: others go on, and the operator finds it."""
+
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import socket
+import urllib.parse
+
+import pages
+import pytest
+from harness import PRODUCTION, eventually
+
+SETTING = PRODUCTION.sized(servers=1, agents=1)
+PAGE = pages.read("docs/guides/overload.md")
+REFUSING = "refusing requests of a caller"
+COSTLY = urllib.parse.quote('Output matches "' + "(?:[^#]?){1000}" * 4 + '#"')
+
+
+@pytest.fixture(scope="module")
+def node_config():
+    return {"ports": {"http": 8500}}
+
+
+def send(stack, node, path, token):
+    """Sends a request, and reads nothing."""
+    line = stack.enter_context(socket.create_connection((node.host, 8500), 60))
+    line.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\nX-Consul-Token: {token.secret}\r\n\r\n".encode())
+    return line
+
+
+def gauge(node, name):
+    return next(row["Value"] for row in node.get("/v1/agent/metrics")["Gauges"] if row["Name"] == name)
+
+
+def processor_seconds(node):
+    fields = pathlib.Path(f"/proc/{node.pid}/stat").read_text().rsplit(")")[-1].split()
+    return sum(map(int, fields[11:13])) / os.sysconf("SC_CLK_TCK")
+
+
+@pytest.mark.parametrize("role", ["server", "agent"])
+def test_a_caller_that_reads_nothing_is_refused_and_named(cluster, role):
+    cluster.expect(REFUSING)
+    node = cluster.agent() if role == "agent" else cluster.any_server()
+    greedy, quiet = (cluster.token('key_prefix "app/" { policy = "read" }') for _ in range(2))
+    for number in range(20):
+        node.put(f"/v1/kv/app/{number}", b"x" * 500_000)
+    node.get("/v1/kv/app/0", token=greedy)
+    with contextlib.ExitStack() as stack:
+        heads = []
+        for _ in range(23):
+            response = stack.enter_context(http.client.HTTPResponse(send(stack, node, "/v1/kv/app/?recurse", greedy)))
+            response.begin()
+            heads.append((response.status, response.headers["Retry-After"]))
+        assert heads == [(200, None)] * 20 + [(429, "1")] * 3
+        assert len(node.get("/v1/kv/app/?recurse", token=quiet)) == 20
+        shown = node.serai(*PAGE.block("serai top").code.split()[1:]).stdout
+        assert "unread responses" in next(line for line in shown.splitlines() if greedy.accessor in line)
+        assert greedy.secret not in shown
+        small = cluster.token(f'agent "{node.name}" {{ policy = "read" }}\noperator = "read"')
+        hidden = json.loads(node.serai("top", "-format=json", "-limit=1", token=small).stdout)
+        assert [row["Name"] for row in hidden["Tokens"] + hidden["Routes"]] == ["(hidden)", "GET /v1/kv/*"]
+
+        def findings(token=None):
+            assert node.ask("/v1/kv/app/?recurse", token=greedy).status == 429
+            found = node.get("/v1/operator/doctor", token=token)["Findings"]
+            return json.dumps([finding for finding in found if finding["Code"] == "caller-slowed"])
+
+        eventually(findings, lambda found: greedy.accessor in found, what="the doctor names the caller")
+        assert greedy.accessor not in findings(small)
+    eventually(lambda: gauge(node, "serai.http.response_bytes") == 0, what="the responses are freed")
+
+
+def test_costly_filters_hold_up_nobody_and_end_with_their_clients(cluster):
+    server, agent = cluster.any_server(), cluster.agent()
+    greedy = cluster.token('service "web" { policy = "read" }\nnode_prefix "" { policy = "read" }')
+    for number in range(50):
+        check = {"CheckID": "c", "Name": "c", "ServiceID": "web", "Output": "all is well. " * 300}
+        node = {"Node": f"h{number}", "Address": "192.0.2.1"}
+        server.put("/v1/catalog/register", node | {"Service": {"Service": "web"}, "Check": check})
+    path, before = f"/v1/health/checks/web?filter={COSTLY}", processor_seconds(server)
+    assert "steps" in agent.ask(path, token=greedy, timeout=120).text
+    one = processor_seconds(server) - before
+    with contextlib.ExitStack() as stack:
+        for _ in range(100):
+            send(stack, agent, path, greedy)
+        assert len(agent.get("/v1/health/checks/web")) == 50
+    before = processor_seconds(server)
+    assert len(agent.get("/v1/health/checks/web", token=greedy)) == 50
+    assert processor_seconds(server) - before < 3 + one / 2
+
+
+def test_rates_follow_a_reload_and_spare_session_renewals(cluster):
+    cluster.expect(REFUSING)
+    server, agent = cluster.any_server(), cluster.agent()
+    session = agent.put("/v1/session/create", {"TTL": "60s"})["ID"]
+
+    def statuses(node, limits):
+        node.config["limits"] = limits
+        node.reload()
+        found = [agent.ask("/v1/kv/rated", "PUT", b"1").status for _ in range(3)]
+        agent.put(f"/v1/session/renew/{session}")
+        return [*found, agent.ask("/v1/txn", "PUT", [{"KV": {"Verb": "get", "Key": "rated"}}]).status]
+
+    assert statuses(server, {"request_limits": {"mode": "enforcing", "write_rate": 0.001}}) == [200, 503, 503, 200]
+    assert statuses(server, {"request_limits": {"mode": "enforcing", "read_rate": 0}}) == [200, 200, 200, 429]
+    assert statuses(server, {"request_limits": {"mode": "permissive", "write_rate": 0}}) == [200] * 4
+    assert "consul_rpc_rate_limit_exceeded" in server.ask("/v1/agent/metrics?format=prometheus").text
+    assert statuses(agent, {"rpc_rate": 0.001, "rpc_max_burst": 2}) == [200, 200, 429, 429]
+    assert statuses(agent, {}) == statuses(server, {}) == [200] * 4

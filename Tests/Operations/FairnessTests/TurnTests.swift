@@ -1,0 +1,123 @@
+import ClusterAPI
+import Fairness
+import Glibc
+import NIOCore
+import NIOPosix
+import Synchronization
+import Testing
+import Threads
+import Units
+
+func account(_ name: String) -> Account { Account(Owner(address: name), .absent, address: name) }
+
+/// Jobs that keep their threads until the test ends them.
+private final class LongJobs: Sendable {
+    private let isOver = Atomic(false)
+    private let tasks = Mutex<[Task<Void, Never>]>([])
+
+    func start(on lane: Lane) {
+        for _ in 0..<50 {
+            let task = Task(executorPreference: lane) { while !self.isOver.load(ordering: .relaxed) { usleep(1000) } }
+            self.tasks.withLock { $0.append(task) }
+        }
+    }
+
+    func end() async {
+        self.isOver.store(true, ordering: .relaxed)
+        for task in self.tasks.withLock({ $0 }) { await task.value }
+    }
+}
+
+private actor Counter {
+    private var count = 0
+    func next() -> Int {
+        self.count += 1
+        return self.count
+    }
+}
+
+private func threadName() -> String {
+    var bytes = [UInt8](repeating: 0, count: 16)
+    let file = open("/proc/thread-self/comm", O_RDONLY)
+    defer { close(file) }
+    let count = read(file, &bytes, 16)
+    return String(decoding: bytes.prefix(max(count - 1, 0)), as: UTF8.self)
+}
+
+@Suite(.timeLimit(.minutes(1))) struct TurnTests {
+    @Test(arguments: [1, 2, 8]) func endlessJobsOnAllRoutesOfThreeAccountsHoldUpNobodyElse(processors: Int) async {
+        let (pool, jobs) = (WorkerPool(processors: processors), LongJobs())
+        let greedy = ["a", "b", "c"].map(account)
+        for account in greedy { for route in 0..<10 { jobs.start(on: Lane(account, route: "\(route)", pool: pool)) } }
+        for lane in [
+            Lane(account("quiet"), route: "0", pool: pool), Lane(greedy[0], route: "renew", isVital: true, pool: pool),
+        ] {
+            #expect(await Task(executorPreference: lane) { threadName() }.value == "serai-worker")
+        }
+        await jobs.end()
+    }
+
+    @Test func aCostlyRouteDoesNotHoldUpTheOtherRoutesOfItsAccount() async {
+        let (pool, jobs, caller) = (WorkerPool(processors: 2), LongJobs(), account("a"))
+        jobs.start(on: Lane(caller, route: "costly", pool: pool))
+        let other = Lane(caller, route: "other", pool: pool)
+        #expect(await Task(executorPreference: other) { threadName() }.value == "serai-worker")
+        await jobs.end()
+    }
+
+    @Test func anActorThatASlowedCallerHasCalledStillAnswersOthers() async throws {
+        let (jobs, counter) = (LongJobs(), Counter())
+        let lane = Lane(account("a"), route: "", pool: WorkerPool(processors: 2))
+        let slowed = Task(executorPreference: lane) {
+            jobs.start(on: lane)
+            _ = await counter.next()
+            return threadName()
+        }
+        var own = 1
+        repeat {
+            try await Task.sleep(for: .milliseconds(20))
+            own += 1
+        } while await counter.next() < own
+        await jobs.end()
+        #expect(await slowed.value == "serai-worker")
+    }
+
+    @Test func aLaneIsChargedForItsWork() async {
+        let lane = Lane(account("a"), route: "", pool: WorkerPool(processors: 2))
+        for _ in 0..<2 { _ = await Task(executorPreference: lane) { threadName() }.value }
+        #expect(lane.perSecond(at: SystemClock.now()).time > 0)
+    }
+
+    @Test func onACrowdedLoopTheLastOwnerIsServedSecond() async throws {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let order = try await loop.flatSubmit { () -> EventLoopFuture<[String]> in
+            let (turns, done) = (LoopTurns(loop), loop.makePromise(of: [String].self))
+            var served: [String] = []
+            for name in Array(repeating: "greedy", count: 1000) + ["quiet"] {
+                let serve = {
+                    served.append(name)
+                    if served.count == 1001 { done.succeed(served) }
+                }
+                if turns.admit() { serve() } else { turns.wait(as: Owner(address: name), serve) }
+            }
+            return done.futureResult
+        }.get()
+        #expect(order.firstIndex(of: "quiet") == 128 + 1)
+    }
+
+    @Test func writesBeyondTheWindowStartInOrderAndWithoutRecursion() {
+        let window = WriteWindow()
+        let started = Mutex<[Int]>([])
+        #expect((0..<10).count { _ in window.enter(bytes: 512 << 10) } == 4)
+        let queued = (0..<20_000).count { number in
+            window.wait(bytes: 10) {
+                started.withLock { $0.append(number) }
+                window.leave(bytes: 10)
+            }
+        }
+        #expect(queued == 16_384 && started.withLock { $0.isEmpty })
+        window.leave(bytes: 512 << 10)
+        #expect(started.withLock { $0 } == Array(0..<16_384))
+        #expect(window.enter(bytes: 10))
+    }
+}
