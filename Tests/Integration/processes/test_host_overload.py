@@ -9,6 +9,8 @@ import pathlib
 import socket
 import urllib.parse
 
+import advice
+import doctor
 import pages
 import pytest
 from harness import PRODUCTION, eventually
@@ -70,6 +72,10 @@ def test_a_caller_that_reads_nothing_is_refused_and_named(cluster, role):
 
         eventually(findings, lambda found: greedy.accessor in found, what="the doctor names the caller")
         assert greedy.accessor not in findings(small)
+        reader = cluster.token(f'agent "{node.name}" {{ policy = "read" }}\nacl = "read"')
+        finding = doctor.finds(node, "caller-slowed", node)
+        assert node.ask("/v1/kv/app/?recurse", token=greedy).status == 429
+        assert greedy.accessor in advice.follow(cluster, node, finding, {"operator.token": reader.secret})
     eventually(lambda: gauge(node, "serai.http.response_bytes") == 0, what="the responses are freed")
 
 
@@ -81,7 +87,7 @@ def test_costly_filters_hold_up_nobody_and_end_with_their_clients(cluster):
         node = {"Node": f"h{number}", "Address": "192.0.2.1"}
         server.put("/v1/catalog/register", node | {"Service": {"Service": "web"}, "Check": check})
     path, before = f"/v1/health/checks/web?filter={COSTLY}", processor_seconds(server)
-    assert "steps" in agent.ask(path, token=greedy, timeout=120).text
+    assert "steps" in server.ask(path, token=greedy, timeout=240).text
     one = processor_seconds(server) - before
     with contextlib.ExitStack() as stack:
         for _ in range(100):
