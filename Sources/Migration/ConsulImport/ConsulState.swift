@@ -1,3 +1,4 @@
+import ClusterAPI
 import ConsulRecords
 import JSON
 import MessagePack
@@ -82,7 +83,7 @@ public struct ConsulState: Sendable {
     }
 
     /// All of Serai's indexes are above this. Consul may have gone on after the backup, and clients have seen that.
-    public var indexFloor: UInt64 { self.index + 100_000_000 }
+    public var indexFloor: UInt64 { self.index + Registry.importGap }
 }
 
 /// A backup of either kind.

@@ -229,7 +229,9 @@ private struct Trial {
     @Test(arguments: ["a backup", "the mirror", "by hand", "by hand after a migration"])
     func onlyTheNodeOfConsulsAgentWaitsForOneOfSerai(origin: String) throws {
         var world = try World(level: Registry.copiesLevel)
-        if ["the mirror", "by hand after a migration"].contains(origin) { try world.run { $0.copy.indexFloor = 1000 } }
+        if ["the mirror", "by hand after a migration"].contains(origin) {
+            try world.run { $0.copy.indexFloor = 1000 + Registry.importGap }
+        }
         var imported = World.registration("a", id: "5f1b2c3d-0000-4000-8000-00000000000a", health: nil)
         imported.register.node.meta = ["consul-network-segment": ""]
         if ["the mirror", "by hand"].contains(origin) {
@@ -238,9 +240,42 @@ private struct Trial {
             imported.register.checks = [check]
         }
         try world.write(imported)
-        if origin == "a backup" { try world.run { $0.copy.indexFloor = 1000 } }
+        if origin == "a backup" { try world.run { $0.copy.indexFloor = 1000 + Registry.importGap } }
         let refusal = try world.join(agent("a", 1), .token(try world.token()))
         #expect(origin.hasPrefix("by hand") ? refusal.contains("without an agent") : refusal.isEmpty)
+    }
+
+    /// Earlier versions restore without the record.
+    @Test(arguments: [true, false]) func restoresOpenNoNodeThatWasRegisteredByHand(withRecord: Bool) throws {
+        var world = try World(level: Registry.copiesLevel)
+        try world.write(self.marked("imported"))
+        try world.run { $0.copy.indexFloor = 1000 + Registry.importGap }
+        try world.write(self.marked("hand"))
+        for _ in 0..<3 {
+            let entries: UInt64 = withRecord ? 2 * Registry.importGap : 1000
+            world.registry.applyEmpty(at: LogIndex(world.registry.appliedIndex.rawValue + entries), term: Term(1))
+            let backup = world.registry
+            world = try World(level: Registry.copiesLevel)
+            try world.run { $0.copy.indexFloor = backup.indexFloor }
+            try world.restore(withRecord ? backup.withImportRecord : backup)
+            #expect(NameHolder(of: "imported", askedBy: NodeID(1), in: world.registry) == .consulAgent)
+            #expect(NameHolder(of: "hand", askedBy: NodeID(1), in: world.registry) == .byHand)
+        }
+    }
+
+    @Test func aBackupWithoutAnImportOpensNoNodeInAMigratedCluster() throws {
+        var (source, world) = (try World(level: Registry.copiesLevel), try World(level: Registry.copiesLevel))
+        #expect(source.registry.withImportRecord.hashes == source.registry.hashes)
+        try source.write(self.marked("hand"))
+        try world.run { $0.copy.indexFloor = Registry.importGap }
+        try world.restore(source.registry.withImportRecord)
+        #expect(NameHolder(of: "hand", askedBy: NodeID(1), in: world.registry) == .byHand)
+    }
+
+    private func marked(_ name: String) -> LogCommand {
+        var command = World.registration(name, id: "", health: nil)
+        command.register.node.meta = [NameHolder.markOfAgents: ""]
+        return command
     }
 
     @Test func repeatedJoinsGiveWayAlsoWhileTheNodeLives() throws {

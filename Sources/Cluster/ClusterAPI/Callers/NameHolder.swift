@@ -30,10 +30,11 @@ public enum NameHolder: Sendable {
     }
 
     /// A registration may have copied the mark. So the node must also have come from Consul, which always leaves an offset of
-    /// the indexes. The rows of a backup keep their indexes below it, and the mirror adds a check.
+    /// the indexes. The rows of a backup keep their low indexes, and the mirror adds a check.
     private static func hadConsulAgent(_ node: Node, in registry: Registry) -> Bool {
         guard node.meta[Self.markOfAgents] != nil, registry.indexOffset > 0 else { return false }
-        return node.createIndex <= registry.indexOffset || registry.check(Self.gossipCheckID, onNode: node.name) != nil
+        return node.createIndex <= registry.highestImportedIndex
+            || registry.check(Self.gossipCheckID, onNode: node.name) != nil
     }
 
     /// The check that has the status of Consul's `serfHealth` in Serai. Serai would let a check with that name expire.
