@@ -146,6 +146,36 @@ extension MapNode {
         return old
     }
 
+    /// Removes `key` and the later keys below `high` in the same leaf. The caller must have the only reference to this node, and
+    /// `key` must be below `high`.
+    /// - Returns: the number of removed entries.
+    @inlinable
+    func removeRun(from key: Key, below high: Key?) -> Int {
+        if self.children.isEmpty {
+            let end: Int = high.map { self.lowerSlot($0) } ?? self.keys.count
+            let run: Range<Int> = self.lowerSlot(key)..<end
+            if run.count == self.keys.count {
+                // `removeSubrange` would first copy arrays that another map shares.
+                (self.keys, self.values) = ([], [])
+            } else {
+                self.keys.removeSubrange(run)
+                self.values.removeSubrange(run)
+            }
+            return run.count
+        }
+        let slot: Int = self.childSlot(key)
+        self.makeChildUnique(slot)
+        let count: Int = self.children[slot].removeRun(from: key, below: high)
+        guard self.children[slot].width < mapWidthFloor, self.children.count > 1 else { return count }
+        if self.children[slot].width == 0 {
+            self.keys.remove(at: max(slot - 1, 0))
+            self.children.remove(at: slot)
+        } else {
+            self.join(at: max(slot - 1, 0))
+        }
+        return count
+    }
+
     /// Merges the children at `slot` and `slot + 1`, or distributes their entries evenly if a single node can't hold
     /// all. Both nodes are created again, so other references to the old ones do not matter.
     @inlinable

@@ -61,6 +61,16 @@ public struct PersistentMap<Key: Comparable & Sendable, Value: Sendable>: Sendab
         return old
     }
 
+    /// Removes the keys in `low ..< high`, a whole leaf at a time. Nil means no upper bound.
+    @inlinable
+    public mutating func removeAll(from low: Key, below high: Key?) {
+        while let key = self.lowerBound(low)?.key, high.map({ key < $0 }) ?? true {
+            if !isKnownUniquelyReferenced(&self.root) { self.root = self.root.copy() }
+            self.entryCount -= self.root.removeRun(from: key, below: high)
+            if self.root.children.count == 1 { self.root = self.root.children[0] }
+        }
+    }
+
     @inlinable
     public mutating func removeAll() { self = PersistentMap() }
 

@@ -121,7 +121,7 @@ extension Registry {
 }
 
 extension PersistentMap where Key == ByteKey {
-    fileprivate func count(below prefix: ByteKey, _ limit: Int) -> Int {
+    func count(below prefix: ByteKey, _ limit: Int) -> Int {
         var count: Int = 0
         self.forEach(prefix: prefix) { _, _ in
             count += 1

@@ -145,13 +145,17 @@ extension Registry {
 
     /// A single tombstone at the prefix stands for the whole tree.
     mutating func deleteTree(_ prefix: ByteKey, _ context: inout ApplyContext) {
-        let keys = self.kv.rows.keys(prefix: prefix)
-        guard !keys.isEmpty else { return }
-        for (position, key) in keys.enumerated() {
-            if let dropped = self.drop(key), position < ApplyContext.treeKeysMax { context.noteDeleted(dropped) }
+        var count: Int = 0
+        var locks: [ByteKey] = []
+        self.kv.removeAll(prefix: prefix) { hashed in
+            if count < ApplyContext.treeKeysMax { context.noteDeleted(hashed.row) }
+            if !hashed.row.session.isEmpty { locks.append(heldKey(hashed.row.session, hashed.row.key)) }
+            count += 1
         }
-        if keys.count > ApplyContext.treeKeysMax {
-            context.changes.append(.keys(below: prefix, count: keys.count - ApplyContext.treeKeysMax))
+        guard count > 0 else { return }
+        for lock in locks { self.heldKeys.remove(lock) }
+        if count > ApplyContext.treeKeysMax {
+            context.changes.append(.keys(below: prefix, count: count - ApplyContext.treeKeysMax))
         }
         self.bury(prefix, context)
         self.tableIndexes.kv = context.index

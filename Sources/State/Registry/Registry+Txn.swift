@@ -7,6 +7,10 @@ extension Registry {
     /// every error. Then all changes are undone.
     mutating func applyTxn(_ txn: LogTxn, _ context: inout ApplyContext) throws(CommandFailure) -> LogResult {
         var answer = self.lockDelayErrors(txn, at: context.now)
+        if answer.errors.isEmpty, self.deletesLargeTree(txn) {
+            answer.errors = try self.foreseenErrors(txn, index: context.index, now: context.now)
+            if !answer.errors.isEmpty { context.revert(to: context.progress) }
+        }
         if answer.errors.isEmpty {
             let before = self
             let progress = context.progress
@@ -111,6 +115,38 @@ extension Registry {
             }
         }
         return answer
+    }
+
+    /// A smaller tree costs no more than a full transaction of plain writes.
+    private static let keysOfLargeTree: Int = 128
+
+    private func deletesLargeTree(_ txn: LogTxn) -> Bool {
+        txn.ops.contains { operation in
+            guard case .kv(let kv)? = operation.kind, kv.verb == .kvDeleteTree else { return false }
+            return self.kv.rows.count(below: ByteKey(kv.key.array), Self.keysOfLargeTree) == Self.keysOfLargeTree
+        }
+    }
+
+    /// The errors that `runTxn` would find, without a walk over any tree. No operation fails because of a key that it does not
+    /// name. So `delete-tree` removes only the named keys here.
+    private func foreseenErrors(_ txn: LogTxn, index: UInt64, now: UInt64) throws(CommandFailure) -> [LogTxnError] {
+        let named: [ByteKey] = txn.ops.map { ByteKey($0.kv.key.array) }
+        var copy: Registry = self
+        var context = ApplyContext(index: index, now: now)
+        var results = TxnResults()
+        for (position, operation) in txn.ops.enumerated() {
+            if case .kv(let kv)? = operation.kind, kv.verb == .kvDeleteTree {
+                for key in named where key.hasPrefix(named[position]) { copy.deleteKey(key, &context) }
+                continue
+            }
+            do {
+                _ = try copy.runOperation(operation, &context)
+            } catch {
+                guard case .refused(_, let text) = error else { throw error }
+                results.fail(position, text)
+            }
+        }
+        return results.errors
     }
 
     private mutating func runTxn(

@@ -159,6 +159,20 @@ struct HashedTable<Key: Comparable & CanonicalRow, Row: CanonicalRow>: Sendable 
 }
 
 extension HashedTable where Key == ByteKey {
+    /// Removes the keys with this prefix. `body` gets their rows in order.
+    mutating func removeAll(prefix: ByteKey, _ body: (HashedRow<Row>) -> Void) {
+        var removed: UInt128 = 0
+        self.rows.forEachRun(prefix: prefix) { run in
+            for hashed in run {
+                removed &+= hashed.hash
+                body(hashed)
+            }
+        }
+        self.rows.removeAll(from: prefix, below: prefix.endOfPrefix)
+        self.hash &-= removed
+        invariant(!self.isEmpty || self.hash == 0, "the empty table \(self.seed) has the hash \(self.hash)")
+    }
+
     /// Visits the keys with this prefix in order, until `body` returns false.
     func forEach(prefix: ByteKey, _ body: (ByteKey, Row) -> Bool) {
         self.rows.forEach(prefix: prefix) { body($0, $1.row) }

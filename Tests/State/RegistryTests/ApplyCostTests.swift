@@ -1,5 +1,6 @@
 import Protocol
 import Registry
+import TestSupport
 import Testing
 import Units
 
@@ -43,6 +44,45 @@ struct ApplyCostTests {
         try world.put("a/1", String(repeating: "x", count: 8 << 20))
         #expect(try world.run(self.txn([tree, tree])).txn.isTooLarge)
         #expect(try world.run(self.txn([tree, Make.kv(.kvDelete, "a/1"), tree])).txn.rows.count == 1)
+    }
+
+    /// Only the errors of the large tree are foreseen.
+    @Test func aTransactionEndsAlikeForALargeTreeAndASmallOne() throws {
+        var small = World()
+        try small.register()
+        try small.session("s1")
+        try small.session("s2", behavior: .sessionDelete)
+        try small.acquire("a/x", by: "s1")
+        try small.acquire("a/y", by: "s2")
+        try small.put("b")
+        var large = small
+        for number in 0..<300 { try large.acquire("a/\(number)", by: "s1") }
+        small.skip(to: large.index)
+        let verbs: [LogKVVerb] = [
+            .kvSet, .kvCas, .kvLock, .kvUnlock, .kvGet, .kvDeleteCas, .kvDeleteTree, .kvCheckIndex, .kvCheckSession,
+            .kvCheckNotExists,
+        ]
+        var random = SeededGenerator(seed: 1)
+        var outcomes: Set<Bool> = []
+        for _ in 0..<1000 {
+            var operations: [LogTxnOp] = (0..<4).map { _ in
+                let session: String = random.pick(["s1", "s2"])
+                if random.chance(15) { return Make.sessionOperation(deleting: session) }
+                return Make.kv(
+                    random.pick(verbs), random.pick(["a/", "a/x", "a/y", "b"]),
+                    index: random.pick([0, 4, large.index + 1]), session: session)
+            }
+            operations.insert(Make.kv(.kvDeleteTree, "a/"), at: random.below(5))
+            var (one, other) = (small, large)
+            try one.run(self.txn(operations))
+            try other.run(self.txn(operations))
+            #expect(one.last == other.last)
+            let isDone: Bool = other.last.txn.errors.isEmpty
+            #expect(other.registry.hashes.kv == (isDone ? one : large).registry.hashes.kv)
+            #expect(other.registry.hashes == other.registry.recomputedHashes())
+            outcomes.insert(isDone)
+        }
+        #expect(outcomes == [false, true])
     }
 
     @Test func aSmallCommandCostsTheStoredRowsThatItVisits() throws {
