@@ -65,8 +65,10 @@ struct RoutingBuilder {
         let own = self.routing.targets.filter {
             $0.datacenter.isEmpty && $0.service.asciiLowercased == self.name.asciiLowercased
         }
-        let tests = own.map(\.group.test)
-        self.routing.unreached = self.endpoints(of: self.name).mesh.count { row in !tests.contains { $0(row) } }
+        let mesh: [ServiceHealth] = self.endpoints(of: self.name).mesh
+        var reached: Set<Int> = []
+        for target in own { reached.formUnion(target.group.select(Array(mesh.indices)) { mesh[$0] }) }
+        self.routing.unreached = mesh.count - reached.count
         // A subset without a route is mostly the next step of a rollout.
         for group in self.registry.instanceGroups(of: self.name).dropFirst() where self.hasRoom() {
             _ = self.place(of: self.name, group)

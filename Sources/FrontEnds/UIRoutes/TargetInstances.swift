@@ -63,7 +63,6 @@ struct ServiceEndpoints {
 
     func instances(in group: InstanceGroup) -> TargetInstances {
         var found = TargetInstances(gateways: self.gateways, hosts: self.hosts)
-        let fits = group.test
         var known: Set<[String]> = []
         func add(_ row: ServiceHealth, isReachable: Bool) {
             let id = row.service.proxiedInstance ?? row.service.proxiedService ?? row.service.id
@@ -71,24 +70,21 @@ struct ServiceEndpoints {
             found.all.append(.init(node: row.node.name, id: id, state: HealthOverview.State(row.checks)))
             if isReachable, row.getsCalls(onlyPassing: group.takesOnlyPassing) { found.usable += 1 }
         }
-        for row in self.mesh where fits(row) { add(row, isReachable: true) }
+        for row in group.select(self.mesh, row: { $0 }) { add(row, isReachable: true) }
         if self.gateways.isEmpty {
-            found.withoutSidecar = self.plain.count(where: fits)
+            found.withoutSidecar = group.select(self.plain, row: { $0 }).count
             return found
         }
-        for row in self.plain where fits(row) { add(row, isReachable: self.hasHealthyGateway) }
+        for row in group.select(self.plain, row: { $0 }) { add(row, isReachable: self.hasHealthyGateway) }
         if self.hasHealthyGateway { found.usable += self.hosts.count }
         return found
     }
 }
 
 extension InstanceGroup {
-    /// As for proxies, a filter that can't be read takes no instance.
-    var test: (ServiceHealth) -> Bool {
-        if self.filter.isEmpty { return { _ in true } }
-        guard let filter = try? FilterSchema.health.filter(try FilterExpression(self.filter)) else {
-            return { _ in false }
-        }
-        return filter.admits
+    /// As for proxies, a filter that can't be read or is too costly takes no instance.
+    func select<Element>(_ elements: [Element], row: (Element) -> ServiceHealth) -> [Element] {
+        if self.filter.isEmpty { return elements }
+        return (try? FilterSchema.health.select(elements, by: FilterExpression(self.filter), row: row)) ?? []
     }
 }

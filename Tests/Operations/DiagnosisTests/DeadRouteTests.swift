@@ -68,6 +68,14 @@ import Units
         var dead: [String] { self.facts.deadRoutes.map(\.text) }
     }
 
+    @Test(arguments: [1, 10_000]) func aSubsetWhoseFilterIsTooCostlyIsDead(length: Int) throws {
+        var catalog = try Catalog()
+        try catalog.mesh("api", version: String(repeating: "a", count: length))
+        let subsets = #"{"v1":{"Filter":"Service.Meta.version not matches `a{1000}b`"}}"#
+        try catalog.write(#"{"Kind":"service-resolver","Name":"api","DefaultSubset":"v1","Subsets":\#(subsets)}"#)
+        #expect(catalog.dead.count == (length == 1 ? 0 : 1))
+    }
+
     @Test func aSplitToAnEmptySubsetIsDeadUntilAnInstancePasses() throws {
         var catalog = try Catalog()
         try catalog.mesh("api")

@@ -10,15 +10,15 @@ import Registry
 /// Which instances of a service belong to a target.
 enum InstanceFilter: Sendable {
     case all
-    case some(RowFilter<ServiceHealth>)
+    case some(FilterExpression)
     /// The expression can't be read. An unchecked instance might be one that the expression excludes.
     case none
 
-    func admits(_ instance: ServiceHealth) -> Bool {
+    func select(_ instances: [CatalogService.Instance]) throws(FilterError) -> [CatalogService.Instance] {
         switch self {
-        case .all: true
-        case .some(let filter): filter.admits(instance)
-        case .none: false
+        case .all: instances
+        case .some(let expression): try FilterSchema.health.select(instances, by: expression) { $0.health }
+        case .none: []
         }
     }
 }
@@ -71,6 +71,7 @@ extension ProxyCore {
     mutating func removeDestination(_ cluster: String) {
         (self.catalog.destinations[cluster], self.policy.reader) = (nil, nil)
         self.clear(.filter(cluster))
+        self.clear(.filterBudget(cluster))
         self.clear(.endpoints(cluster))
         self.setNames([], of: cluster)
     }
@@ -78,7 +79,9 @@ extension ProxyCore {
     private mutating func filter(_ target: MeshCluster.Target, of cluster: String) -> InstanceFilter {
         if target.filter.isEmpty { return .all }
         do throws(FilterError) {
-            return .some(try FilterSchema.health.filter(try FilterExpression(target.filter)))
+            let expression = try FilterExpression(target.filter)
+            _ = try FilterSchema.health.filter(expression)
+            return .some(expression)
         } catch {
             self.raise(
                 .filter(cluster),
@@ -156,9 +159,7 @@ extension ProxyCore {
             instances += known
         }
         let problems = visibility.removeHidden(from: &instances, of: destination.targets)
-        var groups = zip(destination.targets, destination.filters).map {
-            self.endpoints(of: $0, $1, among: visibility.shows(service: $0.service.service) ? instances : [])
-        }
+        var groups = self.endpoints(of: destination, named: cluster, visibility, among: instances)
         // A cluster has one server name, and a gateway takes it for the service that is meant. Sidecars ignore it. So gateways
         // count only for the first target that has some.
         let leading = groups.firstIndex { !$0.gateways.isEmpty }
@@ -186,25 +187,51 @@ extension ProxyCore {
         }
     }
 
+    /// The endpoints of each target. A target whose filter exceeds its budget has none.
+    private mutating func endpoints(
+        of destination: Destination, named cluster: String, _ visibility: CatalogVisibility,
+        among instances: [CatalogService.Instance]
+    ) -> [(own: [MeshInstance], gateways: [MeshInstance])] {
+        var groups: [(own: [MeshInstance], gateways: [MeshInstance])] = []
+        var problem: Problem?
+        for (target, filter) in zip(destination.targets, destination.filters) {
+            let isShown: Bool = visibility.shows(service: target.service.service)
+            do throws(FilterError) {
+                groups.append(try self.endpoints(of: target, filter, among: isShown ? instances : []))
+            } catch {
+                groups.append(([], []))
+                problem = Problem(
+                    summary: "the filter of a service's subset is too costly: the subset has no instances",
+                    service: target.service.service, reason: error.text)
+            }
+        }
+        if let problem {
+            self.raise(.filterBudget(cluster), problem, ["cluster": cluster])
+        } else if !visibility.isLimited {
+            self.clear(.filterBudget(cluster))
+        }
+        return groups
+    }
+
     /// The healthy instances of one target, and the terminating gateways that lead to it.
     private func endpoints(
         of target: MeshCluster.Target, _ filter: InstanceFilter, among instances: [CatalogService.Instance]
-    ) -> (own: [MeshInstance], gateways: [MeshInstance]) {
+    ) throws(FilterError) -> (own: [MeshInstance], gateways: [MeshInstance]) {
         guard sameName(target.service.datacenter, self.identity.datacenter) else { return ([], []) }
         let service = target.service.service
-        func fitting(_ endpointKind: CatalogService.EndpointKind) -> [MeshInstance] {
-            instances.filter { $0.endpointKind == endpointKind }.compactMap { $0.reaching(port: target.port) }
-                .filter { $0.health.getsCalls(onlyPassing: target.takesOnlyPassing) && filter.admits($0.health) }
-                .map(\.instance)
+        func fitting(_ endpointKind: CatalogService.EndpointKind) throws(FilterError) -> [MeshInstance] {
+            let healthy: [CatalogService.Instance] = instances.filter { $0.endpointKind == endpointKind }.compactMap {
+                $0.reaching(port: target.port)
+            }
+            .filter { $0.health.getsCalls(onlyPassing: target.takesOnlyPassing) }
+            return try filter.select(healthy).map(\.instance)
         }
-        if target.isOutside { return (fitting(.plain(service)), []) }
-        let own = fitting(.mesh(service))
+        if target.isOutside { return (try fitting(.plain(service)), []) }
+        let own = try fitting(.mesh(service))
         let gateways = target.port.isEmpty ? self.gateways(to: service) : []
         // A gateway without a healthy instance behind it would keep the calls from the next failover target.
-        guard !gateways.isEmpty, self.policy.withDestination.contains(service) || !fitting(.plain(service)).isEmpty
-        else {
-            return (own, [])
-        }
+        if gateways.isEmpty { return (own, []) }
+        if !self.policy.withDestination.contains(service), try fitting(.plain(service)).isEmpty { return (own, []) }
         let leading = instances.filter {
             if case .gateway(let name) = $0.endpointKind { gateways.contains(name) } else { false }
         }

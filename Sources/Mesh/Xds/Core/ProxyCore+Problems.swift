@@ -34,6 +34,7 @@ extension ProxyCore {
         case tokenKeys(TokenProvider.Keys)
         /// The filters or the endpoints of a cluster.
         case filter(String)
+        case filterBudget(String)
         case endpoints(String)
         /// The instances under one of the catalog's names.
         case instances(String)
@@ -80,7 +81,7 @@ extension ProxyCore {
         case .roots, .policy, .entry: true
         case .certificate(let reference): self.needs.users(of: .certificate(reference)).contains(id)
         case .tokenKeys(let source): self.needs.users(of: .source(.tokenKeys(source))).contains(id)
-        case .filter(let cluster), .endpoints(let cluster): proxy.clusters[cluster] != nil
+        case .filter(let cluster), .filterBudget(let cluster), .endpoints(let cluster): proxy.clusters[cluster] != nil
         case .instances(let name): self.catalog.names.users(of: name).contains { proxy.clusters[$0] != nil }
         }
     }

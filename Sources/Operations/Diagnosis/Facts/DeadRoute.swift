@@ -150,19 +150,23 @@ private struct Search {
     private func isServed(_ target: DiscoveryChain.Target, needsMesh: Bool) -> Bool {
         if target.isExternal { return true }
         guard target.datacenter.asciiLowercased == self.datacenter.asciiLowercased else { return false }
-        let filter: RowFilter<ServiceHealth>? = try? FilterSchema.health.filter(FilterExpression(target.filter))
-        func fits(_ instance: ServiceHealth) -> Bool {
-            instance.getsCalls(onlyPassing: target.takesOnlyPassing)
-                && (target.filter.isEmpty || filter?.admits(instance) == true)
+        // As for proxies, a filter that can't be read or is too costly takes no instance.
+        func someFit(_ instances: [ServiceHealth]) -> Bool {
+            let healthy: [ServiceHealth] = instances.filter { $0.getsCalls(onlyPassing: target.takesOnlyPassing) }
+            if target.filter.isEmpty || healthy.isEmpty { return !healthy.isEmpty }
+            let fitting: [ServiceHealth]? = try? FilterSchema.health.select(
+                healthy, by: FilterExpression(target.filter)
+            ) { $0 }
+            return fitting?.isEmpty == false
         }
         func isGateway(_ instance: ServiceHealth) -> Bool {
             instance.service.kind == ConfigEntry.Kind.terminatingGateway.rawValue
         }
         let endpoints: [ServiceHealth] = self.registry.meshEndpoints(of: target.service).value
-        if endpoints.contains(where: { !isGateway($0) && fits($0) }) { return true }
+        if someFit(endpoints.filter { !isGateway($0) }) { return true }
         let hasGateway: Bool = endpoints.contains { isGateway($0) && $0.getsCalls() }
         guard hasGateway || !needsMesh && endpoints.isEmpty else { return false }
-        return self.registry.health(ofService: target.service).value.contains(where: fits)
+        return someFit(self.registry.health(ofService: target.service).value)
             || self.registry.serviceSettings(target.service).value.destination != nil
     }
 }
