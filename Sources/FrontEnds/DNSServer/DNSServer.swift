@@ -34,6 +34,8 @@ public final class DNSServer: Sendable {
     private let connections: Connections
     /// Nil if no recursors are configured.
     let recursors: Recursors?
+    /// The virtual addresses that are being assigned, by the name of the service in lower case.
+    let assignments: Mutex<[String: Task<ClusterError?, Never>]> = Mutex([:])
     private let state = Mutex(State())
 
     /// Lays this node's own registrations over the last known rows of a topic, if there are any. Nil if none belongs to the topic.

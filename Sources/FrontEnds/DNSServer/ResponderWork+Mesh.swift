@@ -32,7 +32,12 @@ extension ResponderWork {
     /// The virtual address is returned even if no instance is healthy.
     mutating func answerVirtual(_ service: String, port: String?) {
         guard self.isInMesh(service, port: port) else { return self.concludeUnknown() }
-        guard let address = self.registry.virtualAddress(of: service).value else {
+        var address: VirtualAddress? = self.registry.virtualAddress(of: service).value
+        // Made-up names must add nothing to the log.
+        if address == nil, !self.registry.needsVirtualAddress(service) {
+            address = self.registry.freeVirtualAddress(for: service)
+        }
+        guard let address else {
             self.unaddressed = service
             self.code = .serverFailure
             return

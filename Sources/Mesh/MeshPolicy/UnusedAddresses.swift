@@ -17,8 +17,7 @@ public struct UnusedAddresses: Sendable {
         let present: [String: Set<String>] = documents.isEmpty ? [:] : registry.meshNames().value
         let unused: [Document] = documents.filter { document in
             present[document.name] == nil && VirtualAddress(document) == VirtualAddress(for: document.name, attempt: 0)
-                && registry.meshEndpoints(of: document.name).value.isEmpty
-                && VirtualAddress.entryKinds.allSatisfy { registry.configEntry($0, document.name).value == nil }
+                && !registry.needsVirtualAddress(document.name)
         }
         self.missingSince = Dictionary(unused.map { ($0.name, self.missingSince[$0.name] ?? now) }) { $1 }
         return unused.filter { now.since(self.missingSince[$0.name] ?? now) >= Self.grace }

@@ -50,6 +50,27 @@ public struct VirtualAddress: Sendable, Equatable {
 }
 
 extension Registry {
+    /// True if the name is in the mesh, and a registration or a config entry has it. The wildcard of a terminating gateway is not
+    /// enough, because it matches any name.
+    public func needsVirtualAddress(_ service: String) -> Bool {
+        if VirtualAddress.entryKinds.contains(where: { self.configEntry($0, service).value != nil }) { return true }
+        if !self.health(ofMeshService: service).value.isEmpty { return true }
+        if self.meshEndpoints(of: service).value.isEmpty { return false }
+        // No wildcard matches a service in the mesh, so these gateways name it.
+        return !self.terminatingGateways(to: service, isInMesh: true).value.isEmpty
+            || !self.instances(ofService: service).value.isEmpty
+            || self.configEntry(.serviceDefaults, service).value != nil
+    }
+
+    /// The address that a service without one would get now. Nil if its first 64 are taken.
+    public func freeVirtualAddress(for service: String) -> VirtualAddress? {
+        for attempt: UInt64 in 0..<64 {
+            let address = VirtualAddress(for: service, attempt: attempt)
+            if self.document(VirtualAddress.kind, address.text).value == nil { return address }
+        }
+        return nil
+    }
+
     /// Nil while the service has no address.
     public func virtualAddress(of service: String) -> Answer<VirtualAddress?> {
         self.document(VirtualAddress.kind, namedExactly: ConfigEntry.documentName(service))

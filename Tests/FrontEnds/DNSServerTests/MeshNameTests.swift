@@ -77,7 +77,35 @@ struct MeshNameTests {
             let answer = try DNSMessage(decoding: await server.answer(packet: try question.encoded(), overTCP: false))
             #expect(answer.answerTexts == ["A \(VirtualAddress(for: "web", attempt: 1).text)"])
         }
-        #expect(await cluster.writes == 2)
+        #expect(await cluster.writes == 1)
+    }
+
+    @Test func questionsWriteOnceForEachServiceAndNeverForAMadeUpName() async throws {
+        var catalog = try self.catalog()
+        try catalog.service("db", on: "n1", port: 5432)
+        try catalog.apply {
+            ($0.node.name, $0.skipNodeUpdate) = ("n3", true)
+            ($0.service.id, $0.service.name, $0.service.kind) = ("out", "out", "terminating-gateway")
+        }
+        try catalog.document(
+            "terminating-gateway", "out",
+            #"{"Kind":"terminating-gateway","Name":"out","Services":[{"Name":"*"},{"Name":"named"}]}"#)
+        let cluster = WritingCluster(catalog)
+        let server = DNSServer(
+            settings: try DNSSettings(datacenter: "dc1"), listener: DNSListenerSettings(port: 0), cluster: cluster,
+            logger: quietLogger(), seed: { 1 }, wallTime: { 1 })
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for name in (0..<20).flatMap({ ["web", "WEB", "db", "named", "none-\($0)"] }) {
+                let question = DNSQuestion(name: try DNSName("\(name).virtual.consul."), type: .a)
+                let packet = try DNSMessage(id: 1, questions: [question]).encoded()
+                group.addTask {
+                    let answer = try DNSMessage(decoding: await server.answer(packet: packet, overTCP: false))
+                    #expect(answer.answerTexts == ["A \(VirtualAddress(for: name, attempt: 0).text)"])
+                }
+            }
+            try await group.waitForAll()
+        }
+        #expect(await cluster.writes == 3)
     }
 }
 
