@@ -9,7 +9,15 @@ extension Account.Credential {
         case .absent: return ("", "no token")
         case .unverified: return ("", "unverified tokens")
         case .token(let secret):
-            guard let caller = try? await callers.findSoon(secret.exposed) else { return ("", "unknown token") }
+            let caller: Caller
+            do throws(CallerFailure) {
+                caller = try await callers.findSoon(secret.exposed)
+            } catch {
+                switch error {
+                case .refused: return ("", "unknown token")
+                case .unreachable: return ("", "token lookup failed")
+                }
+            }
             if caller.kind == .anonymous { return ("", "no token") }
             return (caller.accessor, caller.kind == .recovery ? "recovery token" : String(caller.label.prefix(80)))
         }
