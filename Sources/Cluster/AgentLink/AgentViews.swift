@@ -85,6 +85,8 @@ public final class AgentViews: Sendable {
         }
     }
 
+    func hasSpareRoom(for topic: ViewTopic) -> Bool { self.state.withLock { $0.known.hasSpareRoom(for: topic) } }
+
     /// Nil unless the first look of `view(of:timeout:)` would find the state.
     public func readyView(of topic: ViewTopic) -> TopicView? {
         guard case (.found(let found), _?) = self.change({ $0.look(at: topic, canWait: true, at: $1) }) else {

@@ -56,6 +56,9 @@ public protocol NodeAPI: Sendable {
     /// one history, the applied index never decreases from one call to the next.
     func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView
 
+    /// True if a view of the topic would push out no other one.
+    func hasSpareRoom(for topic: ViewTopic) -> Bool
+
     /// The fast path of `view(of:timeout:)`. Nil if that would wait or throw, and if this process has no fast path.
     func readyView(of topic: ViewTopic) -> TopicView?
 

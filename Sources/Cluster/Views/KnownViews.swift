@@ -295,9 +295,17 @@ public struct KnownViews: Sendable {
         return self.lastNumber
     }
 
-    /// Removes the least recently used views until the rest is within the limits. If there are too many, the order differs,
-    /// because anybody can ask for any number of names: first those without rows, then the long idle, then the newest. The
-    /// most recently used view stays, whatever its size. Otherwise each use would request it again.
+    /// True if the topic has a view, or if one more is far from pushing out another. The size of a view is unknown until its rows
+    /// arrive, so only a few may be under way.
+    public func hasSpareRoom(for topic: ViewTopic) -> Bool {
+        if self.views.index(forKey: topic) != nil { return true }
+        return self.views.count < self.settings.viewsMax / 16 && self.size.bytes < self.settings.bytesMax.rawValue / 16
+            && self.views.values.count(where: { $0.shown == nil && $0.refusal == nil }) < 4
+    }
+
+    /// Removes views until the rest is within the limits. A reader can walk over any number of names. So those without rows go
+    /// first if there are too many, then the long idle, then the newest. The most recently used view stays, whatever its size.
+    /// Otherwise each use would request it again.
     private mutating func makeRoom() {
         var bytes: Int = self.size.bytes
         var (bytesMax, viewsMax): (Int, Int) = (self.settings.bytesMax.rawValue, self.settings.viewsMax)
@@ -311,12 +319,14 @@ public struct KnownViews: Sendable {
         }
         let older: [ViewTopic] = byUse.dropLast().map(\.topic)
         var first: [ViewTopic] = []
-        if areTooMany, let now = byUse.last?.rank.0 {
-            let idle = Nanoseconds(self.settings.idleTime.rawValue / 2)
-            let newest: [ViewTopic] = byUse.dropLast().sorted { $0.rank.1 > $1.rank.1 }.map(\.topic)
+        if areTooMany {
             first = older.filter(self.isWorthless)
             // Readers wait for these, so some of them stay.
             first += older.filter { self.views[$0]?.shown == nil }.dropLast(viewsMax / 8)
+        }
+        if let now = byUse.last?.rank.0 {
+            let idle = Nanoseconds(self.settings.idleTime.rawValue / 2)
+            let newest: [ViewTopic] = byUse.dropLast().sorted { $0.rank.1 > $1.rank.1 }.map(\.topic)
             first += byUse.filter { now.since($0.rank.0) > idle }.map(\.topic)
             first += newest.filter { self.views[$0]?.shown != nil }
         }

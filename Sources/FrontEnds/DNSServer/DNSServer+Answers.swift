@@ -118,7 +118,9 @@ extension DNSServer {
             return try await forwarder.forward(
                 dns: packet, overTCP: overTCP, client: asker.address, token: asker.token)
         }
-        guard var view = try? await self.cluster.view(of: topic, timeout: self.listener.viewTimeout).view else {
+        guard self.cluster.offersView(of: topic, to: asker.caller),
+            var view = try? await self.cluster.view(of: topic, timeout: self.listener.viewTimeout).view
+        else {
             return try await self.answerWithoutView(of: topic, packet, overTCP: overTCP, asker, through: forwarder)
         }
         if view.lastContact > self.listener.maximumStaleness {

@@ -210,6 +210,31 @@ private final class Agent {
         for topic in real { #expect(agent.found(topic) != nil, "\(topic)") }
     }
 
+    @Test func largeNewViewsPushOutNoEarlierOnes() throws {
+        var settings = ViewSettings()
+        settings.bytesMax = ByteCount(20_000)
+        let agent = try Agent(settings)
+        try agent.follow(.service(named: "web"))
+        for number in 1...100 {
+            agent.pass(1)
+            try agent.putKey("\(number)/" + String(repeating: "x", count: 1000))
+            try agent.follow(.keys(ByteKey("\(number)/")))
+        }
+        #expect(agent.views.size.views < 100)
+        #expect(agent.found(.service(named: "web")) != nil)
+    }
+
+    @Test(arguments: [true, false]) func theSpareRoomEndsFarBelowTheLimits(isAnswered: Bool) throws {
+        for number in 1...5000 {
+            let topic = ViewTopic.service(named: "s\(number)")
+            guard self.agent.views.hasSpareRoom(for: topic) else { continue }
+            #expect(self.agent.look(topic) == "pending")
+            if isAnswered { try self.agent.answer(topic) }
+        }
+        #expect(self.agent.views.size.views == (isAnswered ? 256 : 5))
+        #expect(self.agent.views.hasSpareRoom(for: .nodes))
+    }
+
     @Test func aNameThatNoServerFollowsIsNotKept() {
         let name = ByteKey(String(repeating: "x", count: 4097))
         for topic in [ViewTopic.service(name), .node(name), .meshService(name), .keys(name)] {

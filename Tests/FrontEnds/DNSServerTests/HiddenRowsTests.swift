@@ -6,6 +6,7 @@ import FakeServer
 import PreparedQueries
 import Protocol
 import Registry
+import Synchronization
 import TestSupport
 import Testing
 import Units
@@ -100,6 +101,21 @@ import Units
             }
             return answers
         }
+    }
+
+    @Test(arguments: [true, false], ["open.service", "hidden.service", "open.node", "hidden.node"])
+    func aHiddenNameGetsAViewOnlyInSpareRoom(isFull: Bool, name: String) async throws {
+        let rules = try AccessRules(
+            parsing: "service \"open\" { policy = \"read\" }\nnode \"open\" { policy = \"read\" }")
+        let caller = Caller(.token, rights: AccessRights([.init(AccessSource(name: "p"), rules)], defaultPolicy: .deny))
+        let link = TestCluster(registry: TestCatalog().registry, isServer: false) { packet, _, _ in packet }
+        link.isFull.withLock { $0 = isFull }
+        let agent = DNSServer(
+            settings: try DNSSettings(datacenter: "dc1"), listener: DNSListenerSettings(), cluster: link,
+            callers: OneCaller(caller), logger: quietLogger(), seed: { 1 }, wallTime: { 1 })
+        let query = DNSMessage(id: 1, questions: [DNSQuestion(name: try DNSName("\(name).consul."), type: .a)])
+        _ = await agent.answer(packet: try query.encoded(), overTCP: false)
+        #expect(link.forwarded.count == (isFull && name.hasPrefix("hidden") ? 1 : 0))
     }
 
     @Test("Hidden rows change no answer, and the others do", arguments: [1, 2] as [UInt64])

@@ -164,6 +164,10 @@ final class TestCluster: FakeServer, FakeForwarder {
     /// The client's address in the last forwarded packet.
     let forwardedClient = Mutex<[UInt8]>([])
 
+    let isFull = Mutex(false)
+
+    func hasSpareRoom(for topic: ViewTopic) -> Bool { !self.isFull.withLock { $0 } }
+
     var forwarded: [[UInt8]] { self.forwardedPackets.withLock { $0 } }
 
     /// - Parameter beyond: the server that an agent forwards its questions to. If it is nil, an agent has no views, and `forward`

@@ -91,7 +91,10 @@ extension HTTPAPI {
         guard request.asksForView, datacenter.isEmpty || datacenter == self.cluster.identity.datacenter else {
             return nil
         }
-        return route.view?(request)
+        guard let topic = route.view?(request), self.cluster.offersView(of: topic, to: request.caller) else {
+            return nil
+        }
+        return topic
     }
 
     /// The state for a read: the agent's view for it, or this server's state.
