@@ -201,6 +201,11 @@ extension AgentLink: NodeAPI, RequestForwarder {
                     if !mayRepeat { throw .outcomeUnknown("\(error)") }
                     attempts.wasLost(at: SystemClock.now(), mayApply: request.http.sequence != 0)
                 }
+                if case .timedOut = error, attempts.timeoutMeansBusy, SystemClock.now() >= attempts.end,
+                    !self.serverInUse.isEmpty
+                {
+                    throw .overloaded(leaderOnly: false)
+                }
             case .success(let response):
                 guard attempts.isFinal(response) else { break }
                 if response.error.isEmpty { return response }

@@ -10,6 +10,7 @@ public struct Attempts: Sendable {
 
     public let deadline: Instant
     private var holdUntil: Instant
+    private let outlastsHold: Bool
     /// True if an earlier attempt may have reached the log.
     public private(set) var mayApply = false
     private var lastReason: RefusalReason = .notLeader(nil)
@@ -17,6 +18,7 @@ public struct Attempts: Sendable {
 
     public init(now: Instant, timeout: Nanoseconds) {
         self.deadline = now + timeout
+        self.outlastsHold = timeout > Self.holdTime
         self.holdUntil = now + min(timeout, Self.holdTime)
     }
 
@@ -50,6 +52,10 @@ public struct Attempts: Sendable {
         guard self.mayApply else { return true }
         return response.error.isEmpty && !response.http.headers.contains { $0.name == ForwardedHeader.notPlaced }
     }
+
+    /// True if a timeout at a server that still renews the lease shows only that it is busy. Without a leader, it would have said
+    /// so after `holdTime`. A write that may have been applied is never reported as refused.
+    public var timeoutMeansBusy: Bool { self.outlastsHold && !self.mayApply }
 
     /// There is no attempt after this time.
     public var end: Instant { self.mayApply ? self.deadline : self.holdUntil }

@@ -250,7 +250,7 @@ extension PeerResponse {
         #expect(source.state.withLock { $0.questions }.count >= 2)
     }
 
-    @Test func whatWasUsedLeastRecentlyGoesWhenThereIsNoRoom() async throws {
+    @Test func aNewerViewGoesWhenThereIsNoRoom() async throws {
         let source = Source()
         for name in ["a", "b", "c"] { source.put("\(name)/1", String(repeating: "x", count: 1000)) }
         let views = self.views(of: source) { $0.bytesMax = ByteCount(2500) }

@@ -23,6 +23,15 @@ import Units
         await #expect(throws: ClusterError.noLeader) { try await attempts.pause(at: self.time(300)) }
     }
 
+    @Test func aReadThatTimesOutAfterTheHoldTimeHasMetABusyServer() {
+        #expect(!Attempts(now: self.time(0), timeout: .seconds(4)).timeoutMeansBusy)
+        var attempts = Attempts(now: self.time(0), timeout: .seconds(20))
+        attempts.wasLost(at: self.time(20), mayApply: false)
+        #expect(attempts.timeoutMeansBusy)
+        attempts.wasLost(at: self.time(20), mayApply: true)
+        #expect(!attempts.timeoutMeansBusy)
+    }
+
     @Test func aRefusalStandsOnlyWhileNoEarlierAttemptMayHaveBeenApplied() {
         var refusal = PeerResponse()
         var mark = PeerHeader()
