@@ -159,8 +159,9 @@ extension Server {
 
     private func encode(_ made: (state: Registry, indexFloor: UInt64)) async throws(ClusterError) -> EncodedState {
         let encoded = try? await self.files.run {
-            var encoded = EncodedState(hash: made.state.hashes.restorable, indexFloor: made.indexFloor)
-            made.state.encodeRows(.restorable, pieceBytes: Self.restorePieceBytes) { bytes in
+            let state: Registry = made.state.withImportRecord
+            var encoded = EncodedState(hash: state.hashes.restorable, indexFloor: made.indexFloor)
+            state.encodeRows(.restorable, pieceBytes: Self.restorePieceBytes) { bytes in
                 for start in stride(from: 0, to: bytes.count, by: 2 * Self.restorePieceBytes) {
                     encoded.pieces.append(Array(bytes[start...].prefix(2 * Self.restorePieceBytes)))
                 }
