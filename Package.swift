@@ -210,7 +210,7 @@ let modules: [Module] = [
         imports: [
             "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Diagnosis", "Files", "Threads",
             "Cryptography", "Storage", "Certificates", "Transport", "ClusterAPI", "Audit", "Admission", "Journal",
-            "Authentication", "RaftRecovery", "KeyRotation", "Views", "Leases", "NodeParts", "MeshPolicy",
+            "Authentication", "RaftRecovery", "KeyRotation", "Views", "Leases", "NodeParts", "MeshPolicy", "Fairness",
         ], products: [nioCore, nioPosix, logging, protobuf]),
     Module(
         path: "Cluster/AgentLink",

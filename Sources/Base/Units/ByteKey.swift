@@ -30,6 +30,12 @@ public struct ByteKey: Hashable, Comparable, Sendable, CustomStringConvertible {
         return nil
     }
 
+    /// An array would hash each byte by itself, which takes ten times as long.
+    @inlinable public func hash(into hasher: inout Hasher) {
+        hasher.combine(self.bytes.count)
+        self.bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
+    }
+
     @inlinable public static func == (left: ByteKey, right: ByteKey) -> Bool {
         left.bytes.count == right.bytes.count && left.hasPrefix(right)
     }

@@ -127,7 +127,7 @@ extension Server {
                 address: self.settings.bindAddress, port: self.settings.serverPort, security: self.security,
                 local: Self.localPeer(self.settings, self.generations),
                 handler: ServerPeerHandler(server: self, services: services),
-                group: self.settings.clusterLoops ?? group,
+                group: self.settings.clusterLoops ?? group, clientGroup: group,
                 settings: self.settings.transport, logger: self.logger)
             self.life.withLock { $0.listener = listener }
         } catch {
@@ -221,7 +221,8 @@ extension Server {
             storage.post(asked, always: true)
         case .compact(let through):
             storage.post(.compact(through: through), always: true)
-        case .persist, .send, .answer, .refuse, .readable, .readRefused, .sessionRenewed, .administered, .journal,
+        case .persist, .send, .answer, .buildAnswer, .refuse, .readable, .readRefused, .sessionRenewed, .administered,
+            .journal,
             .publish, .leadership, .trace, .halt:
             break
         }

@@ -5,6 +5,7 @@ import NIOTLS
 import Protocol
 import Raft
 import Sockets
+import Threads
 import Units
 
 /// The accepting end of one connection: TLS and greeting first, then calls and Raft messages from the peer and the
@@ -71,7 +72,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.logger[metadataKey: "remote"] = "\(context.remoteAddress?.description ?? "unknown")"
         let settings = self.surroundings.settings
         self.replies = Replies(
-            self, on: context.eventLoop, limit: settings.inboundCallsMax, budget: self.surroundings.replyBudget)
+            self, on: context.eventLoop, settings: settings, budget: self.surroundings.replyBudget)
         self.closeAfter(settings.handshakeTimeout, "the TLS handshake or the greeting took too long")
     }
 
@@ -148,7 +149,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     }
 
     /// The connection is closed or about to be closed.
-    private func ended() {
+    func ended() {
         let phase = self.phase
         self.phase = .closed
         self.deadline?.cancel()
@@ -431,8 +432,6 @@ final class AcceptorHandler: ChannelInboundHandler {
 
     // MARK: Writing
 
-    private static let batchBytes = 256 * 1024
-
     /// Writes the available answers as long as the socket accepts data. The others stay queued and still count towards
     /// the limit of running calls.
     func drainReplies() {
@@ -443,21 +442,11 @@ final class AcceptorHandler: ChannelInboundHandler {
         defer { self.isDraining = false }
         while context.channel.isWritable {
             var buffer = context.channel.allocator.buffer(capacity: FrameWriter.firstCapacity)
-            while buffer.readableBytes < Self.batchBytes, let (call, response) = replies.next() {
-                FrameWriter.write(.response, call: call, payload: self.bounded(response), into: &buffer)
-            }
+            let isFull: Bool = replies.writeBatch(into: &buffer)
             if buffer.readableBytes == 0 { return }
             self.liveness.write(buffer, to: context)
-            // The other connections of this event loop get their turn.
-            if buffer.readableBytes >= Self.batchBytes { return replies.scheduleDrain() }
+            if isFull { return context.eventLoop.afterPolling { self.drainReplies() } }
         }
-    }
-
-    private func bounded(_ response: PeerResponse) -> [UInt8] {
-        let limit = self.surroundings.settings.frameBytes.rawValue - FrameWriter.overhead
-        if let bytes = response.wireBytes, bytes.count <= limit { return bytes }
-        let text = "the answer is larger than the \(limit) bytes that a frame can carry"
-        return PeerResponse.failure(.failed, text).wireBytes ?? []
     }
 
     private func echoKeepAlive(_ context: ChannelHandlerContext) {

@@ -63,7 +63,8 @@ extension PeerConnection {
         channel.eventLoop.makeCompletedFuture {
             let (contexts, peer, verification) = self.surroundings.security.handshake()
             let tls = try NIOSSLClientHandler(
-                context: contexts.client, serverHostname: nil, customVerificationCallback: verification)
+                context: contexts.client, serverHostname: self.surroundings.serverName,
+                customVerificationCallback: verification)
             try channel.pipeline.syncOperations.addHandlers(
                 tls, InitiatorHandler(self, attempt: attempt, verified: peer))
         }

@@ -20,6 +20,7 @@ public final class PeerConnection: Sendable {
         let settings: TransportSettings
         let logger: Logger
         var events: @Sendable (PeerEvent) -> Void
+        var serverName: String?
         /// Outlives the connections, so that a reopened connection does not repeat log lines.
         let logThrottle = LogThrottle()
     }

@@ -5,6 +5,7 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import Sockets
+import Synchronization
 import Threads
 import Units
 
@@ -23,9 +24,11 @@ public final class PeerListener: Sendable {
     }
 
     /// Listens on the IP address `address` (`0.0.0.0` or `::` for all addresses of this machine). Port 0 selects a free port.
+    /// - Parameter clientGroup: for the connections of clients' calls. Nil for `group`.
     public static func start(
         address: String, port: Int, security: TransportSecurity, local: LocalPeer, handler: any PeerHandler,
-        group: any EventLoopGroup, settings: TransportSettings = TransportSettings(), logger: Logger
+        group: any EventLoopGroup, clientGroup: (any EventLoopGroup)? = nil,
+        settings: TransportSettings = TransportSettings(), logger: Logger
     ) async throws(TransportError) -> PeerListener {
         if let complaint = settings.complaint { throw .invalidSetting(complaint) }
         let accepted = AcceptedConnections(
@@ -37,7 +40,7 @@ public final class PeerListener: Sendable {
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { FileReserve.nodes.protect($0) { logger.warning("RPC is \($0)") } }
-            .childChannelInitializer { Self.prepare($0, surroundings) }
+            .childChannelInitializer { Self.prepare($0, surroundings, clientGroup) }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
             .childChannelOption(.writeBufferWaterMark, value: .peer)
@@ -52,7 +55,7 @@ public final class PeerListener: Sendable {
     }
 
     private static func prepare(
-        _ channel: any Channel, _ surroundings: AcceptorHandler.Surroundings
+        _ channel: any Channel, _ surroundings: AcceptorHandler.Surroundings, _ clientGroup: (any EventLoopGroup)?
     ) -> EventLoopFuture<Void> {
         channel.eventLoop.makeCompletedFuture {
             guard let number = surroundings.registry.add(channel) else {
@@ -62,10 +65,22 @@ public final class PeerListener: Sendable {
                 throw TransportError.overloaded("too many connections")
             }
             channel.closeFuture.whenComplete { _ in surroundings.registry.remove(number) }
+            if surroundings.registry.isShutDown.load(ordering: .sequentiallyConsistent) {
+                throw TransportError.shutDown
+            }
             let (contexts, peer, verification) = surroundings.security.handshake()
             let tls = NIOSSLServerHandler(context: contexts.server, customVerificationCallback: verification)
-            try channel.pipeline.syncOperations.addHandlers(
-                tls, AcceptorHandler(surroundings, verified: peer, number: number))
+            let acceptor = AcceptorHandler(surroundings, verified: peer, number: number)
+            if let clientGroup {
+                let transfer = LoopTransfer(to: clientGroup) {
+                    acceptor.ended()
+                    surroundings.registry.remove(number)
+                } prepare: {
+                    Self.prepare($0, surroundings, nil)
+                }
+                try channel.pipeline.syncOperations.addHandler(transfer)
+            }
+            try channel.pipeline.syncOperations.addHandlers(tls, acceptor)
         }
     }
 
@@ -84,6 +99,7 @@ public final class PeerListener: Sendable {
     /// Stops listening and closes every connection. Returns when the listening socket is closed.
     public func shutdown() async {
         try? await self.channel.close().get()
+        self.accepted.isShutDown.store(true, ordering: .sequentiallyConsistent)
         self.accepted.close { _ in true }
     }
 }
@@ -117,6 +133,8 @@ final class AcceptedConnections: Sendable {
     }
 
     private let state = NIOLockedValueBox(State())
+    /// A connection may still be on its way to its event loop when the listener closes.
+    let isShutDown = Synchronization.Atomic<Bool>(false)
     private let limit: Int
     /// The limit for connections without a verified certificate, so that they can't take the places of verified peers.
     private let strangersMax: Int

@@ -85,6 +85,7 @@ public final class PeerPool: Sendable {
         if let known = self.state.withLockedValue({ $0.forClients[address] }) { return known }
         var surroundings: PeerConnection.Surroundings = self.surroundings
         surroundings.events = { _ in }
+        surroundings.serverName = LoopTransfer.serverName
         let limit: Int = surroundings.settings.poolConnectionsMax
         let fresh = PeerConnection(try PeerAddress(address), on: self.clientGroup.next(), surroundings)
         let result: Result<PeerConnection, TransportError> = self.state.withLockedValue { state in

@@ -2,6 +2,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import Protocol
 import Threads
+import Units
 
 /// The calls of one accepted connection that are being answered. Answers may come from any thread. The connection's
 /// event loop collects and writes them, with one flush for all that are ready.
@@ -30,12 +31,18 @@ final class Replies: Sendable {
     private let handler: NIOLoopBound<AcceptorHandler>
     private let eventLoop: any EventLoop
     private let limit: Int
+    /// The most bytes of one response.
+    private let largest: Int
+    private static let batchBytes: Int = 256 << 10
 
-    init(_ handler: AcceptorHandler, on eventLoop: any EventLoop, limit: Int, budget: ReplyQueue.Budget) {
+    init(
+        _ handler: AcceptorHandler, on eventLoop: any EventLoop, settings: TransportSettings, budget: ReplyQueue.Budget
+    ) {
         self.state = NIOLockedValueBox(State(ready: ReplyQueue(budget)))
         self.handler = NIOLoopBound(handler, eventLoop: eventLoop)
         self.eventLoop = eventLoop
-        self.limit = limit
+        self.limit = settings.inboundCallsMax
+        self.largest = settings.frameBytes.rawValue - FrameWriter.overhead
     }
 
     /// The number of responses that wait for the socket.
@@ -61,9 +68,12 @@ final class Replies: Sendable {
 
     /// Only the first answer to a call counts; others are ignored.
     func finish(_ call: UInt64, _ response: PeerResponse, overflow: ReplyQueue.Overflow = .fail) {
+        // A large response is encoded here, by the thread that has made it.
+        let payload: ReplyQueue.Payload =
+            ReplyQueue.isSmall(response) ? .small(response) : .encoded(self.encode(response))
         let mustSchedule = self.state.withLockedValue { state in
             guard state.running.removeValue(forKey: call) != nil else { return false }
-            return Self.enqueue(call, response, overflow: overflow, &state)
+            return Self.enqueue(call, payload, overflow: overflow, &state)
         }
         if mustSchedule { self.scheduleDrain() }
     }
@@ -71,13 +81,13 @@ final class Replies: Sendable {
     /// Like `finish`, on the event loop, for a caller that writes the answers itself.
     func finishOnLoop(_ call: UInt64, _ response: PeerResponse) {
         self.state.withLockedValue { state in
-            if state.running.removeValue(forKey: call) != nil { state.ready.append(call, response) }
+            if state.running.removeValue(forKey: call) != nil { state.ready.append(call, .small(response)) }
         }
     }
 
     /// Answers a call that was not admitted.
     func refuse(_ call: UInt64, _ response: PeerResponse) {
-        if self.state.withLockedValue({ Self.enqueue(call, response, &$0) }) { self.scheduleDrain() }
+        if self.state.withLockedValue({ Self.enqueue(call, .small(response), &$0) }) { self.scheduleDrain() }
     }
 
     /// The requester no longer waits. A task is cancelled and counts until it has ended. A proposal can't be cancelled
@@ -100,8 +110,27 @@ final class Replies: Sendable {
         for case .cancellable(let cancel) in running.values { cancel() }
     }
 
+    /// - Returns: true if the batch is full. The caller must then ask again.
+    func writeBatch(into buffer: inout ByteBuffer) -> Bool {
+        while buffer.readableBytes < Self.batchBytes, let (call, payload) = self.next() {
+            let bytes: [UInt8] =
+                switch payload {
+                case .small(let response): self.encode(response)
+                case .encoded(let bytes): bytes
+                }
+            FrameWriter.write(.response, call: call, payload: bytes, into: &buffer)
+        }
+        return buffer.readableBytes >= Self.batchBytes
+    }
+
+    private func encode(_ response: PeerResponse) -> [UInt8] {
+        if let bytes = response.wireBytes, bytes.count <= self.largest { return bytes }
+        let text: String = "the answer is larger than the \(self.largest) bytes that a frame can carry"
+        return PeerResponse.failure(.failed, text).wireBytes ?? []
+    }
+
     /// The next answer to write. After nil, a new answer schedules a drain.
-    func next() -> (call: UInt64, response: PeerResponse)? {
+    private func next() -> ReplyQueue.Reply? {
         self.state.withLockedValue { state in
             if let first = state.ready.popFirst() { return first }
             state.drainIsScheduled = false
@@ -110,18 +139,18 @@ final class Replies: Sendable {
     }
 
     private static func enqueue(
-        _ call: UInt64, _ response: PeerResponse, overflow: ReplyQueue.Overflow = .fail, _ state: inout State
+        _ call: UInt64, _ payload: ReplyQueue.Payload, overflow: ReplyQueue.Overflow = .fail, _ state: inout State
     )
         -> Bool
     {
         guard !state.isClosed else { return false }
-        state.ready.append(call, response, overflow: overflow)
+        state.ready.append(call, payload, overflow: overflow)
         if state.drainIsScheduled { return false }
         state.drainIsScheduled = true
         return true
     }
 
-    func scheduleDrain() {
+    private func scheduleDrain() {
         self.eventLoop.hop { self.handler.value.drainReplies() }
     }
 }

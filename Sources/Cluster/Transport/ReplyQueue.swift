@@ -7,7 +7,12 @@ import Units
 /// The responses that wait for the socket of one connection. Large responses to clients let smaller ones pass, and count
 /// towards a limit. All others keep their order: an agent takes a renewed lease as proof that no view is under way.
 struct ReplyQueue: Sendable {
-    typealias Reply = (call: UInt64, response: PeerResponse)
+    typealias Reply = (call: UInt64, payload: Payload)
+
+    enum Payload: Sendable {
+        case small(PeerResponse)
+        case encoded([UInt8])
+    }
 
     /// The bytes in the queues of one listener.
     final class Budget: Sendable {
@@ -48,23 +53,23 @@ struct ReplyQueue: Sendable {
 
     init(_ budget: Budget) { self.budget = budget }
 
-    mutating func append(_ call: UInt64, _ response: PeerResponse, overflow: ReplyQueue.Overflow = .fail) {
+    mutating func append(_ call: UInt64, _ payload: Payload, overflow: ReplyQueue.Overflow = .fail) {
         self.count += 1
-        let size: Int = Self.size(of: response)
-        if size <= Self.smallBytes { return self.small.append((call, response)) }
+        guard case .encoded(let bytes) = payload else { return self.small.append((call, payload)) }
+        let size: Int = bytes.count
         guard overflow == .keep || self.hasRoom(for: size) else {
             let text: String = "too many large responses wait for the network"
             let failure: PeerResponse =
                 overflow == .refuse
                 ? .failure(.tooMany, text)
                 : .failure(.failed, "the result was dropped, and any write of the request stays: \(text)")
-            return self.small.append((call, failure))
+            return self.small.append((call, .small(failure)))
         }
         self.charge(size)
         if size <= Self.mediumBytes {
-            self.medium.append((call, response))
+            self.medium.append((call, payload))
         } else {
-            self.large.append((call, response))
+            self.large.append((call, payload))
         }
     }
 
@@ -82,7 +87,7 @@ struct ReplyQueue: Sendable {
         self.turn &+= 1
         let takesLarge: Bool = self.medium.isEmpty || (self.turn.isMultiple(of: 16) && !self.large.isEmpty)
         guard let reply = takesLarge ? self.large.popFirst() : self.medium.popFirst() else { return nil }
-        self.charge(-Self.size(of: reply.response))
+        if case .encoded(let bytes) = reply.payload { self.charge(-bytes.count) }
         return reply
     }
 
@@ -96,14 +101,14 @@ struct ReplyQueue: Sendable {
         self.budget.used.wrappingAdd(size, ordering: .relaxed)
     }
 
-    /// Zero for the cluster's own traffic.
-    private static func size(of response: PeerResponse) -> Int {
+    /// Always true for the cluster's own traffic.
+    static func isSmall(_ response: PeerResponse) -> Bool {
         switch response.kind {
-        case .http(let http)?: return http.body.count
+        case .http(let http)?: return http.body.count <= self.smallBytes
         case .result(let result)?:
-            guard case .txn(let txn)? = result.kind else { return 0 }
-            return txn.rows.reduce(0) { $0 + 128 + $1.kv.key.count + $1.kv.value.count }
-        default: return 0
+            guard case .txn(let txn)? = result.kind else { return true }
+            return txn.rows.reduce(0) { $0 + 128 + $1.kv.key.count + $1.kv.value.count } <= self.smallBytes
+        default: return true
         }
     }
 }

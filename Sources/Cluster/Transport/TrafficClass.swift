@@ -1,5 +1,5 @@
-/// Whose work a call is. A node has two connections to a server, so that the cluster's own traffic shares no queue, limit or
-/// socket buffer with that of clients. The accepting side treats both alike.
+/// Whose work a call is. A node has two connections to a server, so that the cluster's own traffic shares no queue, limit,
+/// socket buffer or event loop with that of clients.
 public enum TrafficClass: Sendable {
     /// Raft, leases, views, revocations and a node's own registrations.
     case cluster

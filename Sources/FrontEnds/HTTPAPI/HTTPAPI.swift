@@ -160,7 +160,9 @@ public final class HTTPAPI: Sendable {
     public func propose(_ command: LogCommand, _ request: APIRequest) async throws(APIError) -> LogResult {
         if let result = try await self.checkWhenReady(command, request) { return result }
         let command = request.caller.confined(command)
-        let author = request.caller.needsNewestState(for: command) ? self.author(of: request) : nil
+        // The leader leaves hidden keys out of a large result.
+        let readsTree: Bool = command.txn.ops.contains { $0.kv.verb == .kvGetTree }
+        let author = readsTree || request.caller.needsNewestState(for: command) ? self.author(of: request) : nil
         let result: Result<LogResult, APIError> = await withCheckedContinuation { continuation in
             do throws(APIError) {
                 try self.submit(command, request, by: author, nil) { continuation.resume(returning: $0) }

@@ -100,6 +100,8 @@ struct ForwardingAgent: Sendable {
     var isAudited = false
     /// See `ForwardedHeader.newHistory`.
     var hasNewHistory: Bool = false
+    /// See `ForwardedHeader.parts`.
+    var takesParts: Bool = false
 }
 
 /// The few headers that matter. They are "" when the request has none.

@@ -13,6 +13,7 @@ public final class LoopTurns {
     private var isScheduled: Bool = false
 
     private static var batch: Int { 32 }
+    private static var timeOfBatch: TimeAmount { .microseconds(500) }
     private static var longestRound: Int { 128 }
 
     public init(_ loop: any EventLoop) { self.loop = loop }
@@ -33,20 +34,19 @@ public final class LoopTurns {
         if !self.isScheduled { self.schedule() }
     }
 
-    /// A loop runs all tasks that are due before it looks at its sockets again. So the next batch must not be due at once.
     private func schedule() {
         self.isScheduled = true
-        self.loop.assumeIsolated().execute {
-            self.loop.assumeIsolated().scheduleTask(in: .microseconds(20)) { self.serveBatch() }
-        }
+        self.loop.afterPolling { self.serveBatch() }
     }
 
     private func serveBatch() {
         var left: Int = Self.batch
+        let end: NIODeadline = self.loop.now + Self.timeOfBatch
         while left > 0, let owner = self.order.popFirst(), let (cost, serve) = self.waiting[owner]?.popFirst() {
             left -= cost
             if self.waiting[owner]?.isEmpty == true { self.waiting[owner] = nil } else { self.order.append(owner) }
             serve()
+            if self.loop.now > end { break }
         }
         if self.order.isEmpty { self.isScheduled = false } else { self.schedule() }
     }

@@ -1,6 +1,5 @@
 import ClusterAPI
 import DequeModule
-import Glibc
 import NIOCore
 import Synchronization
 import Threads
@@ -135,13 +134,12 @@ public final class WorkerPool: Sendable {
     }
 
     private func work(_ inbox: Inbox<Turn>) {
-        var used: Double = Self.timeOfThread()
         while let given = inbox.take(timeout: .seconds(3600)) {
             var next: Turn? = given.first
             while let turn = next {
+                let stint = Stint()
                 turn.job.runSynchronously(on: turn.lane.asUnownedTaskExecutor())
-                let before: Double = exchange(&used, with: Self.timeOfThread())
-                next = self.finish(turn, seconds: used - before, inbox)
+                next = self.finish(turn, seconds: stint.end(in: turn.lane), inbox)
             }
         }
     }
@@ -162,13 +160,6 @@ public final class WorkerPool: Sendable {
         }
         for (turn, worker) in further { self.start(turn, on: worker) }
         return own
-    }
-
-    /// In seconds. A wall clock would charge a caller for the time in which other processes run.
-    private static func timeOfThread() -> Double {
-        var time: timespec = .init()
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-        return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
     }
 }
 

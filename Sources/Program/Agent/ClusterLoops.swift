@@ -4,7 +4,7 @@ import NIOPosix
 /// The event loops for connections between nodes. No client's socket is on them. Like the shared group, they start at their
 /// first use and last as long as the process.
 enum ClusterLoops {
-    /// They also read what agents forward, so there are as many as for clients.
+    /// They also send views to thousands of agents, so there are as many as for clients.
     static let ofServer: any EventLoopGroup = MultiThreadedEventLoopGroup(
         numberOfThreads: NIOSingletons.groupLoopCountSuggestion)
     static let ofAgent: any EventLoopGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)

@@ -14,16 +14,19 @@ public struct Applied: Sendable {
     public var wasDuplicate: Bool
     /// The changes, for the journal.
     public var changes: [Change]
+    /// Not nil if `result` lacks its rows.
+    public var deferred: DeferredResult?
 
     public init(
         result: LogResult, touched: [Touch] = [], everythingTouched: Bool = false, wasDuplicate: Bool = false,
-        changes: [Change] = []
+        changes: [Change] = [], deferred: DeferredResult? = nil
     ) {
         self.result = result
         self.touched = touched
         self.everythingTouched = everythingTouched
         self.wasDuplicate = wasDuplicate
         self.changes = changes
+        self.deferred = deferred
     }
 }
 
@@ -38,6 +41,7 @@ struct ApplyContext {
     var isResultLost = false
     /// Nobody reads the result, so it is only made if the state may keep it.
     var skipsLargeResult: Bool = false
+    var deferred: DeferredResult?
     /// How much of the limit of `CheckCopies` this entry has used.
     var copiedBytes = 0
     var changes: [Change] = []

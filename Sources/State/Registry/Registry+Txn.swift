@@ -20,9 +20,11 @@ extension Registry {
                 context.isResultLost = true
                 return .failure(.failureInvalid, "the transaction was carried out, but " + LogTxnResult.tooLargeText)
             }
-            let isNeedless: Bool = context.skipsLargeResult && results.isTooLargeToKeep
-            if isNeedless { context.isResultLost = true }
-            answer = results.answer(withRows: !isNeedless)
+            let isDeferred: Bool = context.skipsLargeResult && results.isTooLargeToKeep
+            if isDeferred {
+                (context.isResultLost, context.deferred) = (true, DeferredResult(results, index: context.index))
+            }
+            answer = results.answer(withRows: !isDeferred)
             if !answer.errors.isEmpty {
                 self = before
                 context.revert(to: progress)

@@ -108,9 +108,9 @@ extension Registry {
     /// A command that can't be carried out changes nothing, and its result says why. A thrown error means that this
     /// server does not understand the entry, or that its state differs from the cluster's. The server must then stop,
     /// and this value must not be used again.
-    /// - Parameter isAwaited: false if nobody reads the result. It may then lack its rows. The state is the same.
+    /// - Parameter defersRows: true to leave the rows of a large result to `Applied.deferred`. The state is the same.
     public mutating func apply(
-        _ envelope: LogEnvelope, at index: LogIndex, term: Term, isAwaited: Bool = true
+        _ envelope: LogEnvelope, at index: LogIndex, term: Term, defersRows: Bool = false
     ) throws(RegistryError) -> Applied {
         guard envelope.format == Self.envelopeFormat else { throw .unknownFormat(envelope.format, index) }
         guard let kind = envelope.command.kind else { throw .unknownCommand("a command", index) }
@@ -118,7 +118,7 @@ extension Registry {
         self.newestWallTime = max(self.newestWallTime, envelope.wallTimeNs)
         self.raiseIndexes(for: kind)
         var context = ApplyContext(index: self.shownIndex, now: envelope.wallTimeNs)
-        if !isAwaited, case .txn = kind { context.skipsLargeResult = true }
+        if defersRows, case .txn = kind { context.skipsLargeResult = true }
         let before = self.watchedHashes
         let asked = RequestIdentity(envelope)
         var result: LogResult
@@ -150,7 +150,7 @@ extension Registry {
         self.markHash(index)
         return Applied(
             result: result, touched: context.touched, everythingTouched: context.everythingTouched,
-            wasDuplicate: wasDuplicate, changes: context.changes)
+            wasDuplicate: wasDuplicate, changes: context.changes, deferred: context.deferred)
     }
 
     /// Applies an entry without a command: a new leader's first entry, or a configuration change.

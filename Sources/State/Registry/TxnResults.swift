@@ -77,7 +77,7 @@ struct TxnResults {
 
     private var takesRows: Bool { self.room >= 0 && self.errors.isEmpty }
 
-    func answer(withRows: Bool = true) -> LogTxnResult {
+    func answer(withRows: Bool = true, showing isShown: (ByteKey) -> Bool = { _ in true }) -> LogTxnResult {
         if self.isTooLarge { return .tooLarge }
         var answer = LogTxnResult()
         answer.errors = self.errors
@@ -97,8 +97,8 @@ struct TxnResults {
                 }
                 let start: Int = answer.rows.count
                 defer { built[prefix] = (table.hash, start..<answer.rows.count) }
-                table.forEach(prefix: prefix) { _, entry in
-                    answer.rows.append(LogTxnRow(entry, withValue: true))
+                table.forEach(prefix: prefix) { key, entry in
+                    if isShown(key) { answer.rows.append(LogTxnRow(entry, withValue: true)) }
                     return true
                 }
             }

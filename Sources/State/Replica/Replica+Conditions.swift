@@ -52,7 +52,7 @@ extension Replica {
                 // An entry that can't be applied stops this server as soon as it is committed.
                 guard
                     (try? state.registry.apply(
-                        proposal.envelope, at: proposal.index, term: proposal.term, isAwaited: false)) != nil
+                        proposal.envelope, at: proposal.index, term: proposal.term, defersRows: true)) != nil
                 else { return nil }
             }
         }

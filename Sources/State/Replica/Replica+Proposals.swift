@@ -100,7 +100,7 @@ extension Replica {
                 return nil
             }
             let applied = try self.registry.apply(
-                envelope, at: entry.index, term: entry.term, isAwaited: pending != nil)
+                envelope, at: entry.index, term: entry.term, defersRows: true)
             if !applied.changes.isEmpty {
                 self.changes.append(
                     LoggedChanges(
@@ -134,6 +134,7 @@ extension Replica {
             if let envelope { self.grantFirstLease(after: envelope, at: now) }
         }
         if let token, token & Self.internalBit == 0 {
+            if let deferred = applied.deferred { return directives.append(.buildAnswer(token: token, deferred)) }
             directives.append(.answer(token: token, applied.result))
         }
     }

@@ -64,6 +64,8 @@ public enum ReplicaDirective: Sendable {
     case compact(through: LogIndex)
 
     case answer(token: UInt64, LogResult)
+    /// Like `answer`. Building this result takes too long for the thread that sends the heartbeats.
+    case buildAnswer(token: UInt64, DeferredResult)
     /// If `mayApply` is true, the command may be in the log and may still take effect. A retry must then use the same
     /// sequence number.
     case refuse(token: UInt64, RefusalReason, mayApply: Bool)

@@ -14,6 +14,21 @@ public final class EventLoopExecutor: TaskExecutor {
 }
 
 extension EventLoop {
+    /// Runs `body` after the loop has looked at its sockets. Call this on the loop.
+    ///
+    /// SwiftNIO polls only when no task is due. So this waits until the queue seems empty, and then sets a short timer.
+    public func afterPolling(_ body: @escaping () -> Void) {
+        self.assumeIsolated().execute { self.whenIdle(attempts: 16, body) }
+    }
+
+    private func whenIdle(attempts: Int, _ body: @escaping () -> Void) {
+        let queued: NIODeadline = self.now
+        self.assumeIsolated().execute {
+            if attempts > 0, self.now - queued > .microseconds(3) { return self.whenIdle(attempts: attempts - 1, body) }
+            self.assumeIsolated().scheduleTask(in: .microseconds(20), body)
+        }
+    }
+
     /// Runs `body` immediately if this is already the loop's thread.
     public func run(_ body: @escaping @Sendable () -> Void) {
         if self.inEventLoop { body() } else { self.hop(body) }

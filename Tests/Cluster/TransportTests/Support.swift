@@ -112,6 +112,7 @@ final class Recorder: PeerHandler {
         var proposals = 0
         var requests = 0
         var signings = 0
+        var onClientLoop = 0
         var cancelled = 0
         var up: [RemotePeer] = []
         var down: [RemotePeer] = []
@@ -154,6 +155,7 @@ final class Recorder: PeerHandler {
     func propose(
         _ envelope: LogEnvelope, from peer: NodeIdentity, reply: @escaping @Sendable (PeerResponse) -> Void
     ) -> Bool {
+        if clientLoop.inEventLoop { self.box.withLockedValue { $0.onClientLoop += 1 } }
         guard let proposals = self.proposals else { return false }
         self.box.withLockedValue { $0.proposals += 1 }
         return proposals(envelope, reply)
@@ -216,11 +218,13 @@ struct TestServer: Sendable {
         self.listener = try await PeerListener.start(
             address: "127.0.0.1", port: 0, security: self.security,
             local: LocalPeer(featureLevel: 3, rpcAddress: "127.0.0.1:8300", datacenter: "dc1"), handler: handler,
-            group: group, settings: settings, logger: logger)
+            group: group, clientGroup: clientLoop, settings: settings, logger: logger)
     }
 
     func stop() async { await self.listener.shutdown() }
 }
+
+let clientLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
 
 /// A pool that records its events.
 final class TestClient: Sendable {

@@ -33,6 +33,17 @@ import Units
         await server.stop()
     }
 
+    @Test(arguments: [TrafficClass.cluster, .urgent, .clients])
+    func onlyTheCallsOfClientsLeaveTheLoopsOfRaft(traffic: TrafficClass) async throws {
+        let cluster = try TestCluster()
+        let (server, client) = (try await TestServer(cluster), try TestClient(cluster))
+        #expect(await callFailure(try client.pool.connection(to: server.address, for: traffic), proposal(1)) == nil)
+        #expect(server.handler.seen.onClientLoop == (traffic == .clients ? 1 : 0))
+        await server.stop()
+        try await eventually("the connection ends") { server.handler.seen.down.count == 1 }
+        client.pool.shutdown()
+    }
+
     @Test func theConnectionOfClientsLastsOnlyWhileItHasCalls() async throws {
         let cluster = try TestCluster()
         var settings = patient

@@ -105,6 +105,39 @@ private func threadName() -> String {
         #expect(order.firstIndex(of: "quiet") == 128 + 1)
     }
 
+    /// Each request leaves a chain of tasks behind, as a stream of HTTP/2 does.
+    @Test func aCrowdedLoopStillReadsItsSockets() async throws {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let accepted = loop.makePromise(of: Int.self)
+        let served = NIOLoopBoundBox.makeBoxSendingValue(0, eventLoop: loop)
+        let listener = try await ServerBootstrap(group: loop).childChannelInitializer { channel in
+            accepted.succeed(served.value)
+            return channel.close()
+        }.bind(host: "127.0.0.1", port: 0).get()
+        let address = try #require(listener.localAddress)
+        let client = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        defer { close(client) }
+        loop.execute {
+            let turns = LoopTurns(loop)
+            for number in 0..<1000 {
+                turns.wait(as: Owner(address: "greedy")) {
+                    if number == 0 { _ = address.withSockAddr { connect(client, $0, socklen_t($1)) } }
+                    served.value += 1
+                    loop.execute { loop.execute { loop.execute { usleep(30) } } }
+                }
+            }
+        }
+        #expect(try await accepted.futureResult.get() < 500)
+        try await listener.close()
+    }
+
+    @Test func aPauseNeedsCompetitionAndHasABound() {
+        #expect(Stint.pause(used: 5, elapsed: 5) == 0)
+        #expect(Stint.pause(used: 0.01, elapsed: 0.011) < Stint.pause(used: 0.01, elapsed: 0.02))
+        #expect(Stint.pause(used: 0.01, elapsed: 60) == Stint.pause(used: 0.01, elapsed: 0.02))
+        #expect(Stint.pause(used: 5, elapsed: 60) == 1)
+    }
+
     @Test func writesBeyondTheWindowStartInOrderAndWithoutRecursion() {
         let window = WriteWindow()
         let started = Mutex<[Int]>([])

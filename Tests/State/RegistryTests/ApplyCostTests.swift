@@ -12,7 +12,7 @@ struct ApplyCostTests {
     }
 
     /// The sizes cross the limit for kept results byte by byte.
-    @Test(arguments: [3, Registry.boundedLevel]) func theStateIsTheSameIfNobodyAwaitsTheResult(level: UInt32) throws {
+    @Test(arguments: [3, Registry.boundedLevel]) func deferredRowsChangeNeitherStateNorResult(level: UInt32) throws {
         var skipped: Set<Bool> = []
         for bytes in Array(262_050...262_150) + [1, 16 << 20] {
             var world = World()
@@ -24,8 +24,12 @@ struct ApplyCostTests {
                 self.txn([Make.kv(.kvSet, "a/2", "1"), Make.kv(.kvGetTree, "a/")]), client: 7, sequence: 1)
             var follower = world.registry
             try world.apply(envelope)
-            let applied = try follower.apply(envelope, at: LogIndex(world.index), term: Term(1), isAwaited: false)
+            let applied = try follower.apply(envelope, at: LogIndex(world.index), term: Term(1), defersRows: true)
             #expect(follower.hashes == world.registry.hashes, "\(bytes)")
+            #expect(applied.deferred?.build() ?? applied.result == world.last, "\(bytes)")
+            if let rows = applied.deferred?.build(showing: { $0 != ByteKey("a/1") }).txn.rows {
+                #expect(rows.map { String(decoding: $0.kv.key, as: UTF8.self) } == ["a/2", "a/2"])
+            }
             skipped.insert(applied.result.txn.rows.count < world.last.txn.rows.count)
         }
         #expect(skipped == [false, true])

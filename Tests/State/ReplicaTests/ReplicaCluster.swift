@@ -107,6 +107,7 @@ final class ReplicaCluster {
             case .persist(let batch): self.step(id, .persisted(batch: batch.id))
             case .send(let message): self.mail.append(message)
             case .answer(let token, let result): self.results[token] = result
+            case .buildAnswer(let token, let deferred): self.results[token] = deferred.build()
             case .refuse(let token, let reason, let mayApply): self.refusals[token] = (reason, mayApply)
             case .readable(let tokens): self.readable.formUnion(tokens)
             case .sessionRenewed(let token, let found): self.renewed[token] = found

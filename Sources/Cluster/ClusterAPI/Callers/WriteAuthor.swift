@@ -18,6 +18,9 @@ public final class WriteAuthor: Sendable {
         self.caller = caller
     }
 
+    /// False if the result of the write can do without this key. The node that answers the client filters the rest.
+    public func maySee(_ key: ByteKey) -> Bool { self.caller.map(key.isVisible) ?? true }
+
     public func refusal(of envelope: LogEnvelope, in registry: Registry) -> String? {
         if self.standing == .agent,
             !OwnNodeRule.mayUseName(

@@ -21,5 +21,6 @@ public enum ForwardedHeader {
     public static let body: String = "X-Serai-Body"
     /// In an answer with the status 413: the real status and the id of a body that the agent can fetch in parts. The other
     /// headers are those of the real answer. An agent of an older version passes the refusal on.
+    /// In a request: the agent can fetch parts, so the server may also use them for a body that would fit.
     public static let parts: String = "X-Serai-Parts"
 }

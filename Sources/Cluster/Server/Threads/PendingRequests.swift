@@ -86,7 +86,7 @@ public struct Published: Sendable {
 /// visible before the answer is sent.
 public struct PendingRequests {
     private enum Waiter {
-        case propose(@Sendable (ProposeOutcome) -> Void)
+        case propose(@Sendable (ProposeOutcome) -> Void, WriteAuthor?)
         case read(@Sendable (ReadOutcome) -> Void)
         case renew(@Sendable (RenewOutcome) -> Void)
         case administer(@Sendable (RefusalReason?) -> Void)
@@ -108,7 +108,8 @@ public struct PendingRequests {
                 self.isNeeded = true
                 self.leadershipChanged = true
             case .persist, .send, .fetchEntries, .readSnapshotChunk, .storeSnapshotChunk, .installSnapshot,
-                .takeSnapshot, .compact, .answer, .refuse, .readable, .readRefused, .sessionRenewed, .administered,
+                .takeSnapshot, .compact, .answer, .buildAnswer, .refuse, .readable, .readRefused, .sessionRenewed,
+                .administered,
                 .journal, .trace, .halt:
                 break
             }
@@ -119,15 +120,17 @@ public struct PendingRequests {
     private var nextToken: UInt64 = 0
     private var nextExpiry = Instant.start
     private var lastContactPublished = Instant.start
+    private let builder: (any TaskExecutor)?
 
-    public init() {}
+    /// - Parameter builder: builds large results. Nil to do that on the caller's thread.
+    public init(builder: (any TaskExecutor)? = nil) { self.builder = builder }
 
     /// Registers the waiting caller of a request, and returns the replica's input for it. Nil for items that are not
     /// such requests.
     public mutating func input(for item: LoopItem) -> ReplicaInput? {
         switch item {
         case .propose(let envelope, let author, let deadline, let reply):
-            let token = self.register(.propose(reply), deadline: deadline)
+            let token = self.register(.propose(reply, author), deadline: deadline)
             guard let author else { return .propose(token: token, envelope: envelope) }
             return .proposeIf(author, token: token, envelope: envelope)
         case .read(let deadline, let reply):
@@ -187,7 +190,12 @@ public struct PendingRequests {
     private mutating func answer(_ directive: ReplicaDirective) {
         switch directive {
         case .answer(let token, let result):
-            if case .propose(let reply) = self.take(token) { reply(.applied(result)) }
+            if case .propose(let reply, _) = self.take(token) { reply(.applied(result)) }
+        case .buildAnswer(let token, let deferred):
+            guard case .propose(let reply, let author) = self.take(token) else { return }
+            let build: @Sendable () -> Void = { reply(.applied(deferred.build { author?.maySee($0) ?? true })) }
+            guard let builder = self.builder else { return build() }
+            Task(executorPreference: builder) { build() }
         case .refuse(let token, let reason, let mayApply):
             self.refuse(token, reason, mayApply: mayApply)
         case .readable(let tokens):
@@ -208,7 +216,7 @@ public struct PendingRequests {
 
     private mutating func refuse(_ token: UInt64, _ reason: RefusalReason, mayApply: Bool) {
         switch self.take(token) {
-        case .propose(let reply): reply(.refused(reason, mayApply: mayApply))
+        case .propose(let reply, _): reply(.refused(reason, mayApply: mayApply))
         case .read(let reply): reply(.refused(reason))
         case .renew(let reply): reply(.refused(reason))
         case .administer(let reply): reply(reason)

@@ -1,4 +1,5 @@
 import ClusterAPI
+import Fairness
 import Logging
 import NIOCore
 import NIOPosix
@@ -221,7 +222,9 @@ final class ReplicaLoop: Sendable {
             case .halt(let reason):
                 self.published.withLock { $0.halted = reason }
                 receivers.halt(reason)
-            case .publish, .leadership, .answer, .refuse, .readable, .readRefused, .sessionRenewed, .administered: break
+            case .publish, .leadership, .answer, .buildAnswer, .refuse, .readable, .readRefused, .sessionRenewed,
+                .administered:
+                break
             }
         }
         let wakeups = state.wakeups
@@ -282,6 +285,7 @@ final class ReplicaLoop: Sendable {
 /// State that only the replica's thread uses.
 struct LoopState {
     var replica: Replica
-    var pending = PendingRequests()
+    var pending = PendingRequests(
+        builder: Lane(Account(Owner(address: ""), .absent, address: ""), route: "results of transactions"))
     let wakeups = BatchedWakeups()
 }

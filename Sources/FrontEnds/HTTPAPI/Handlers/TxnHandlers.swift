@@ -1,8 +1,10 @@
 import AccessPolicy
 import ClusterAPI
+import Fairness
 import FoundationEssentials
 import Protocol
 import Registry
+import Threads
 import Units
 
 /// `PUT /v1/txn` (see Consul's API documentation, "Txn"): executes all operations or none. Transactions that only read
@@ -31,7 +33,8 @@ enum TxnHandlers {
             decoder.errors += self.forbidden(txn, view.registry, request)
         }
         if !decoder.errors.isEmpty { return self.reply(api, request, self.refusal(decoder.errors), nil, nil) }
-        try await self.demandSmallResults(of: command, api, request)
+        let room: Quota.Reservation? = try await self.demandSmallResults(of: command, api, request)
+        defer { withExtendedLifetime(room) {} }
         guard case .txn(let result)? = try await api.propose(command, request).kind else {
             throw APIError(500, "the servers returned an unexpected result for the transaction")
         }
@@ -40,17 +43,22 @@ enum TxnHandlers {
 
     /// Keeps a transaction with too large results out of the log. The state may still grow before it is applied, so the
     /// servers stop at the limit, too.
+    /// - Returns: room for the results. After the write, it would be too late for a refusal.
     private static func demandSmallResults(
         of command: LogCommand, _ api: HTTPAPI, _ request: APIRequest
-    ) async throws(APIError) {
-        guard let registry = try api.server.currentView?.registry else { return }
+    ) async throws(APIError) -> Quota.Reservation? {
+        guard let registry = try api.server.currentView?.registry else { return nil }
         // Such a transaction is answered like a read, where hidden keys don't count.
-        if request.caller.needsNewestState(for: command), !command.needsWritePermission(in: registry) { return }
-        guard let result = registry.trial(of: command.txn) else { return }
+        if request.caller.needsNewestState(for: command), !command.needsWritePermission(in: registry) { return nil }
+        guard let result = registry.trial(of: command.txn) else { return nil }
         if result.isTooLarge { throw APIError(413, LogTxnResult.tooLargeText) }
+        let size: Int = registry.cost(of: command, upTo: 1 << 16) << 10
+        guard let room = api.settings.responseBytes.reserve(size, for: request.lane.account.owner) else {
+            throw api.refusal(of: request.lane, by: .responseBytes)
+        }
         // Below this level, the servers would keep more and more results.
-        guard registry.keepsEnoughResults else { return }
-        try await api.prepareServers(request, for: Registry.boundedLevel)
+        if registry.keepsEnoughResults { try await api.prepareServers(request, for: Registry.boundedLevel) }
+        return room
     }
 
     /// The operations that the caller may not do.

@@ -37,6 +37,7 @@ final class FilterBudget: Sendable {
     private let steps: Atomic<Int> = Atomic(0)
     private let isStopped: Atomic<Bool> = Atomic(false)
     private let patterns: Mutex<Quota.Reservation?> = Mutex(nil)
+    private let stint: Mutex<Stint?> = Mutex(nil)
     private let reason: Mutex<APIError?> = Mutex(nil)
 
     init(_ api: HTTPAPI, _ lane: Lane) { (self.api, self.lane) = (api, lane) }
@@ -68,6 +69,11 @@ final class FilterBudget: Sendable {
         }
         if before >> 16 == after >> 16 { return true }
         if Task.isCancelled { return self.stop(.clientGone) }
+        if before >> 18 != after >> 18 {
+            // The stint of an earlier evaluation may be from another thread.
+            if before >> 18 > 0 { self.stint.withLock { $0 }?.end(in: self.lane) }
+            self.stint.withLock { $0 = Stint() }
+        }
         return before >> 16 > 0 || !self.lane.isOverdue || self.stop(self.api.refusal(of: self.lane, by: .processor))
     }
 

@@ -127,6 +127,7 @@ public struct Query: Sendable {
 
 /// Nil when a `%` is not followed by two hexadecimal digits.
 func percentDecoded(_ bytes: UnsafeBufferPointer<UInt8>, plusIsSpace: Bool) -> [UInt8]? {
+    if !bytes.contains(where: { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "+") }) { return Array(bytes) }
     var output: [UInt8] = []
     output.reserveCapacity(bytes.count)
     var position = 0

@@ -68,6 +68,7 @@ extension HTTPAPI {
         if agent.isAgent {
             agent.isOwnCall = named == nil
             agent.id = peer.last(ForwardedHeader.agentID) ?? ""
+            agent.takesParts = peer.headers.last { $0.name == ForwardedHeader.parts } != nil
             agent.isAudited = peer.last(ForwardedHeader.audit) != nil
             agent.hasNewHistory = !target.query.isEmpty && peer.last(ForwardedHeader.newHistory) != nil
         }
@@ -115,7 +116,11 @@ extension HTTPAPI {
     }
 
     private func encode(_ response: APIResponse, for request: APIRequest) -> PeerHTTPResponse {
-        if response.body.readableBytes <= self.settings.maximumForwardedBody.rawValue {
+        // A large message holds up all others on its connection. But an agent can keep only a whole list for its next request.
+        let size: Int = response.body.readableBytes
+        let prefersParts: Bool =
+            size > 2 * HeldAnswers.partSize && request.received.agent.takesParts && response.cached == nil
+        if !prefersParts, size <= self.settings.maximumForwardedBody.rawValue {
             return self.encode(fitting: response)
         }
         let response: APIResponse = self.reserving(response, of: request)
@@ -215,6 +220,9 @@ extension HTTPAPI {
         defer { withExtendedLifetime(reservation) {} }
         if let stream = request.stream { (body, reservation) = try await self.collect(stream, in: request.lane) }
         var peer = self.passedOn(request, body: body)
+        if request.connection != nil, request.route?.isVital == false {
+            peer.headers.append(PeerHeader(ForwardedHeader.parts, ""))
+        }
         // The target of a blocking query is new each time.
         let mayRecur: Bool = request.has(.answersFromCache) && !request.isBlocking
         let offered: CachedBody? = mayRecur ? self.receivedBodies.offer(in: &peer) : nil

@@ -85,9 +85,14 @@ final class HTTP2Exchange: ChannelDuplexHandler {
     }
 
     private static func fields(_ bytes: inout ByteBuffer) -> HPACKHeaders? {
-        guard let end = bytes.readableBytesView.firstRange(of: "\r\n\r\n".utf8)?.upperBound,
-            let head = bytes.readBytes(length: end - bytes.readerIndex)
-        else { return nil }
+        var lastFour: UInt32 = 0
+        let last: Int? = bytes.withUnsafeReadableBytes { text in
+            text.firstIndex { byte in
+                lastFour = lastFour << 8 | UInt32(byte)
+                return lastFour == 0x0D0A_0D0A
+            }
+        }
+        guard let last, let head = bytes.readBytes(length: last + 1) else { return nil }
         let lines: [ArraySlice<UInt8>] = head.split { $0 == UInt8(ascii: "\r") || $0 == UInt8(ascii: "\n") }
         var fields: HPACKHeaders = [
             ":status": String(decoding: head.dropFirst("HTTP/1.1 ".utf8.count).prefix(3), as: UTF8.self)

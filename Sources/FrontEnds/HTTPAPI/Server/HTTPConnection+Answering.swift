@@ -14,8 +14,8 @@ extension HTTPConnection {
         switch incoming {
         case .request(let head, let body, let reservation):
             self.begin(head, reservation, context)
-            if self.sweep.turns.admit() { return self.answer(head, body, context) }
-            self.sweep.turns.wait(as: self.api.lane(of: head, from: self.client).ownerOnLoop) {
+            if reservation == nil, self.sweep.turns.admit() { return self.answer(head, body, context) }
+            self.sweep.turns.wait(as: reservation?.owner ?? self.api.lane(of: head, from: self.client).ownerOnLoop) {
                 if self.isAnswering { self.answer(head, body, context) }
             }
         case .noRoom(let head):

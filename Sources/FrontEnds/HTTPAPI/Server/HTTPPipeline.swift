@@ -3,6 +3,7 @@ import NIOHTTP1
 import NIOHTTP2
 import NIOTLS
 import Sockets
+import Threads
 
 /// Installs the handlers of a connection. They decode its requests and encode the answers. With TLS, the client chooses between
 /// HTTP/1.1 and HTTP/2.
@@ -68,7 +69,8 @@ public struct HTTPPipeline: Sendable {
         ) { stream in
             stream.eventLoop.makeCompletedFuture { try bound.value.serve(stream) }
         }
-        try channel.pipeline.syncOperations.addHandlers(session.failure, frames, session)
+        let slices = SlicedInput(self.sweeps.sweep(of: channel.eventLoop).turns, as: Owner(address: client.address))
+        try channel.pipeline.syncOperations.addHandlers(slices, session.failure, frames, session)
         return channel.closeFuture.flatMap { bound.value.workEnds() }
     }
 }

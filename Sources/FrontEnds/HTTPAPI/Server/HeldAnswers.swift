@@ -24,7 +24,7 @@ final class HeldAnswers: Sendable {
     /// The method by which an agent says that its client has gone.
     static let dropping: String = "DROP"
 
-    private static let partSize: Int = 1 << 20
+    static let partSize: Int = 1 << 20
     /// An agent gives its client a minute to read. An agent of an older version never asks.
     private static let (firstTimeLimit, timeLimit): (Duration, Duration) = (.seconds(10), .seconds(80))
 

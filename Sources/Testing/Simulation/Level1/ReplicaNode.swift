@@ -353,7 +353,7 @@ final class ReplicaNode: SimulatedNode {
         case .installSnapshot(let meta, let from): self.enqueue(.install(meta, from: from))
         case .takeSnapshot(let request): self.enqueue(.snapshot(request))
         case .compact(let through): self.enqueue(.compact(through: through))
-        case .answer, .refuse, .sessionRenewed, .readable, .readRefused: self.reply(directive)
+        case .answer, .buildAnswer, .refuse, .sessionRenewed, .readable, .readRefused: self.reply(directive)
         case .journal: break
         case .publish(let touched, let everything):
             guard let registry = self.replica?.registry else { break }
@@ -376,6 +376,7 @@ final class ReplicaNode: SimulatedNode {
         if self.server != nil { return }
         switch directive {
         case .answer(let token, let result): self.answer(token, result)
+        case .buildAnswer(let token, let deferred): self.answer(token, deferred.build())
         case .refuse(let token, let reason, let mayApply):
             if token >= Holders.firstToken {
                 self.world.holders.answered(
