@@ -181,7 +181,8 @@ enum ConfigurationKeys {
             "syslog_facility",
             .choice(
                 \.syslogFacility, "a facility such as LOCAL0 or DAEMON",
-                parse: { $0.isEmpty ? .local0 : .init(rawValue: $0.lowercased()) }),
+                parse: { $0.isEmpty ? .local0 : .init(rawValue: $0.lowercased()) }
+            ).lenient(unless: "enable_syslog"),
             default: "`LOCAL0`", "facility of these lines"),
         .used(
             "pid_file", .optionalText(\.pidFile), "file with the process id while the agent runs",
@@ -395,7 +396,7 @@ enum ConfigurationKeys {
             "how often an output that changed alone is written to the log, if no server accepts it otherwise; 0s: always "
                 + "at once"),
         .used(
-            "check_deregister_interval_min", .duration(\.local.minimumDeregisterAfter, .positive), default: "1m",
+            "check_deregister_interval_min", .lowerLimit(\.local.minimumDeregisterAfter).lenient(), default: "1m",
             "a shorter `deregister_critical_service_after` is raised to this"),
         .used(
             "catalog_wait", .duration(\.local.catalogWait), default: "5s",

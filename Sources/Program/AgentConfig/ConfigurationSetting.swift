@@ -33,6 +33,21 @@ struct ConfigurationSetting: Sendable {
             },
             complaint: { rule?.complaint($0[keyPath: property]) })
     }
+
+    /// Warns of an unreadable value, and keeps the default. For keys that a released version ignored: its files must still load.
+    /// - Parameter flag: a key that turns the feature on. Then the value is an error.
+    func lenient(unless flag: String? = nil) -> Self {
+        Self(
+            shape: self.shape,
+            store: { input, configuration throws(AgentConfigurationError) in
+                do throws(AgentConfigurationError) {
+                    try self.store(input, &configuration)
+                } catch {
+                    if let flag, input.reader.flag(flag) == true { throw error }
+                    configuration.warnings.append("\(error); it has no effect")
+                }
+            }, complaint: self.complaint)
+    }
 }
 
 // MARK: flags and numbers
@@ -94,6 +109,17 @@ extension ConfigurationSetting {
         self.reading(.duration, property) { input throws(AgentConfigurationError) in
             try input.reader.duration(input.key).flatMap { $0 == .zero ? nil : $0 }
         }
+    }
+
+    /// A minimum for other durations. Zero turns it off, with a warning.
+    static func lowerLimit(_ property: Property<Nanoseconds>) -> Self {
+        Self(
+            shape: .duration,
+            store: { input, configuration throws(AgentConfigurationError) in
+                guard let limit = try input.reader.duration(input.key) else { return }
+                configuration[keyPath: property] = limit
+                if limit == .zero { configuration.warnings.append("\(input.key) is 0, so no minimum applies") }
+            }, complaint: { _ in nil })
     }
 
     /// A duration that is kept in whole seconds.

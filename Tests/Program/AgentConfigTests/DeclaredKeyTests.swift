@@ -28,6 +28,16 @@ struct DeclaredKeyTests {
             complaint("-dev", "-hcl", "raft_snapshot_threshold = 1") == "raft.snapshot_threshold: must be at least 16")
     }
 
+    @Test(arguments: [("check_deregister_interval_min", "0s"), ("syslog_facility", "LOCAL9")])
+    func aValueThatAReleaseIgnoredIsOnlyAWarning(key: String, value: String) throws {
+        let warnings = try load("-dev", "-hcl", "\(key) = \"\(value)\"").warnings
+        #expect(warnings.contains { $0.contains(key) })
+    }
+
+    @Test func syslogNeedsAKnownFacility() {
+        #expect(complaint("-dev", "-syslog", "-hcl", "syslog_facility = \"LOCAL9\"").hasSuffix("not LOCAL9"))
+    }
+
     @Test func aKeyWinsOverItsAlias() throws {
         #expect(try load("-dev", "-hcl", "raft_snapshot_threshold = 50").replica.snapshotThreshold == 50)
         let both = try load("-dev", "-hcl", "raft { snapshot_threshold = 70 }", "-hcl", "raft_snapshot_threshold = 1")
