@@ -74,6 +74,18 @@ import Units
         #expect(self.agent.cluster.forwarded.count == 2)
     }
 
+    @Test(arguments: [
+        ("must-revalidate", 500), ("must-revalidate, stale-if-error=600", 200), ("max-age=1, Stale-If-Error=3", 200),
+        ("must-revalidate, stale-if-error=2", 500),
+    ])
+    func anOldViewAnswersAfterAnErrorIfTheClientAllowsIt(header: String, status: Int) async {
+        await self.register()
+        #expect(await self.agent.get("/v1/health/service/web?cached").status == 200)
+        self.server.cluster.fail(.noServers)
+        let reply = await self.agent.ask("GET", "/v1/health/service/web?cached", headers: [("Cache-Control", header)])
+        #expect(reply.status == status && self.agent.cluster.forwarded.count == 1)
+    }
+
     @Test func aBlockingQueryWaitsOnTheView() async {
         await self.register()
         let agent = self.agent

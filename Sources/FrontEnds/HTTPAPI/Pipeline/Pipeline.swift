@@ -50,7 +50,7 @@ extension HTTPAPI {
         case .view(let route, let forwarder):
             guard let found = await self.topicView(for: admitted, route) else {
                 try self.checkRates(admitted)
-                return try await self.forward(admitted, by: forwarder)
+                return try await self.revalidate(admitted, route, by: forwarder)
             }
             (admitted.topic, admitted.topicWasThere) = (found.topic, found.view.wasThere)
             return try await self.handle(admitted, by: route)

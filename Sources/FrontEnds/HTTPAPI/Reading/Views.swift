@@ -66,6 +66,18 @@ extension APIRequest {
         }
         return ages.min()
     }
+
+    /// The maximum age that the client accepts if no server answers (`stale-if-error`, RFC 5861).
+    fileprivate var greatestAgeAfterError: Nanoseconds? {
+        guard self.query.has("cached") else { return nil }
+        let name: String = "stale-if-error="
+        for part in self.cacheControl.split(separator: ",") {
+            let directive: String = part.trimmingSpaces.lowercased()
+            guard directive.hasPrefix(name), let age = UInt64(directive.dropFirst(name.count)) else { continue }
+            return .seconds(min(age, 1 << 32))
+        }
+        return nil
+    }
 }
 
 extension HTTPAPI {
@@ -76,6 +88,25 @@ extension HTTPAPI {
             request.accepts(found)
         else { return nil }
         return (topic, found)
+    }
+
+    /// Asks a server in place of a view that is missing or too old. If that fails, `stale-if-error` may still allow the view.
+    func revalidate(
+        _ request: APIRequest, _ route: Route, by forwarder: any RequestForwarder
+    ) async throws(APIError) -> APIResponse {
+        guard let age = request.greatestAgeAfterError else { return try await self.forward(request, by: forwarder) }
+        let response: APIResponse
+        do throws(APIError) {
+            response = try await self.forward(request, by: forwarder)
+        } catch {
+            response = error.response
+        }
+        guard response.status >= 500, let topic = self.topic(for: request, route),
+            let found = self.cluster.readyView(of: topic), found.view.lastContact <= age
+        else { return response }
+        var request: APIRequest = request
+        (request.topic, request.topicWasThere) = (topic, found.wasThere)
+        return try await self.handle(request, by: route)
     }
 
     /// The fast path of `topicView`. It is also nil if the view has not arrived yet.
