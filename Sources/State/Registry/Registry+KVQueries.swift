@@ -43,6 +43,19 @@ extension Registry {
         return self.prefixAnswer(keys, prefix, highest)
     }
 
+    /// Stops at the first match.
+    public func hasKey(below prefix: ByteKey, where matches: (KVEntry) -> Bool) -> Bool {
+        var isFound: Bool = false
+        self.kv.forEach(prefix: prefix) { _, entry in
+            isFound = matches(entry)
+            return !isFound
+        }
+        return isFound
+    }
+
+    /// The index at which exactly this key or tree was deleted. Nil once its tombstone is gone.
+    public func deletionIndex(ofKey key: ByteKey) -> UInt64? { self.tombstones.get(key)?.index }
+
     public var kvCount: Int { self.kv.count }
 
     private func prefixAnswer<Value: Sendable>(_ value: Value, _ prefix: ByteKey, _ highest: UInt64) -> Answer<Value> {

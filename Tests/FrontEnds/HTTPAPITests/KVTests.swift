@@ -106,12 +106,6 @@ import Testing
         #expect([UInt8](put.key) == plain[key] ?? Array(key.utf8))
     }
 
-    @Test(arguments: [("/a", "a"), ("a//b", "a/b"), ("a/./c/../b", "a/b"), ("u/http://x", "u/http://x"), ("..", "..")])
-    func aWriteCleansTheNameOfANewKey(_ written: String, _ stored: String) async {
-        #expect(await self.fixture.put("/v1/kv/\(written)", "v").body == "true")
-        #expect(await self.fixture.get("/v1/kv/?keys").body == "[\"\(stored)\"]")
-    }
-
     @Test func composedAndDecomposedAccentsAreTwoKeys() async {
         _ = await self.fixture.put("/v1/kv/%C3%A9", "composed")
         _ = await self.fixture.put("/v1/kv/e%CC%81", "decomposed")

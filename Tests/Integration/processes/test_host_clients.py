@@ -176,14 +176,18 @@ def test_a_write_changes_the_key_that_a_read_finds(node, shop):
     assert put(f"shop/w//a?cas={node.ask('/v1/kv/shop/w//a', token=shop).index}") == "true"
     assert stored() == ["shop/w/a"]
     put("shop/w//old?exact")
+    put("shop/w/old")
     first, second = (json.loads(node.ask("/v1/session/create", method="PUT").text)["ID"] for _ in range(2))
     assert [put(f"shop/w//old?acquire={session}") for session in (first, second, first)] == ["true", "false", "true"]
     assert "invalid session" in put("shop/w//old?acquire=5f0c1a52-0000-4000-8000-000000000000")
+    delete("shop/w/old")
     assert stored() == ["shop/w//old", "shop/w/a"]
     delete("shop/w//?recurse")
     delete("shop/w//?recurse")
     assert stored() == ["shop/w/a"]
-    delete("/shop//w/?recurse")
+    delete("shop//w/?recurse")
+    assert stored() == ["shop/w/a"]
+    delete("/shop/w/?recurse")
     assert stored() == []
 
 
@@ -197,11 +201,13 @@ def test_a_lock_and_an_import_take_odd_names(cluster):
     agent.serai("kv", "delete", "//odd/k")
 
 
-@pytest.mark.parametrize("held", ["./both/.lock?exact&", "both/.lock?"])
+@pytest.mark.parametrize("held", ["./both/.lock?", "./both/.lock?exact&", "both/.lock?"])
 def test_a_lock_with_an_odd_name_waits_for_a_holder_of_either_spelling(cluster, held):
     agent = cluster.agent()
     session = agent.put("/v1/session/create", {"LockDelay": "1ms"})["ID"]
     assert agent.put(f"/v1/kv/{held}flags={0x2DDCCBC058A50C18}&acquire={session}") is True
+    key = held.partition("?")[0]
+    assert agent.get(f"/v1/kv/{key}")[0]["Key"] == key
     waited = agent.serai("lock", "-timeout=1s", "./both", "echo got", check=False)
     assert (waited.returncode, waited.stdout) == (1, "")
     agent.put(f"/v1/session/destroy/{session}")

@@ -9,29 +9,31 @@ import Threads
 import Units
 
 /// `/v1/kv/:key` (see Consul's API documentation, "KV"). A key is a sequence of bytes: the path after `/v1/kv/`,
-/// percent-decoded exactly once. Programs join paths carelessly, and Consul removes `//`, `.` and `..`. So such a name stands for the
-/// clean one, unless a key has exactly this name.
+/// percent-decoded exactly once. Programs join paths carelessly, and Consul removes `//`, `.` and `..`. So such a name can stand for
+/// the clean one: see `KeySpelling`.
 enum KVHandlers {
     /// In bytes. Encoding many larger values would hold up an event loop, which may also carry Raft.
     private static var largestOnLoop: Int { 32 << 10 }
 
     static func get(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let (key, clean): (ByteKey, ByteKey?) = self.names(api, request)
+        let (key, spelling): (ByteKey, KeySpelling?) = self.names(api, request)
         if api.settings.listsKeysByRight, request.query.has("keys") || request.query.has("recurse") {
             try request.require(.init(.list, .key, .named(key)))
         }
         if request.query.has("keys") || request.query.has("recurse") { request.note(.init(.read, .key, .beneath(key))) }
-        if request.query.has("keys") { return try await self.keys(api, request, key, or: clean) }
+        if request.query.has("keys") { return try await self.keys(api, request, key, spelling) }
         if request.query.has("recurse") {
-            return try await api.read(request, { $0.kvEntries(prefix: key).or(clean.map($0.kvEntries), if: \.isEmpty) })
-            { entries, mark in
+            let query: (Registry) -> Answer<[KVEntry]> = { registry in
+                spelling?.list(registry.kvEntries(prefix:), name: { $0.key }) ?? registry.kvEntries(prefix: key)
+            }
+            return try await api.read(request, query) { entries, mark in
                 api.response(to: request, ofAtLeast: entries.reduce(0) { $0 + $1.value.count * 4 / 3 }) {
                     self.reply(request, entries, mark)
                 }
             }
         }
         let asked = try self.admitRead(of: key, api, request).index
-        if let clean {
+        if let clean = spelling?.clean {
             let query: (Registry) -> Answer<KVEntry?> = { $0.kvEntry(key).or($0.kvEntry(clean)) { $0 == nil } }
             return try await api.read(request, query) { self.reply(request, $0, $1) }
         }
@@ -43,17 +45,17 @@ enum KVHandlers {
         return try await api.read(request, quick: quick, { $0.kvEntry(key) }) { self.reply(request, $0, $1) }
     }
 
-    /// The name that is read first, and the clean one if it differs. A name that the caller may not read is left out.
-    private static func names(_ api: HTTPAPI, _ request: APIRequest) -> (ByteKey, ByteKey?) {
+    /// The name that is read first, and both names if there are two. A name that the caller may not read is left out.
+    private static func names(_ api: HTTPAPI, _ request: APIRequest) -> (ByteKey, KeySpelling?) {
         let key: ByteKey = ByteKey(Array(request.rest))
-        guard let clean = request.cleanKey else { return (key, nil) }
+        guard let spelling = KeySpelling(request, api.settings.keyNames) else { return (key, nil) }
         let isList: Bool = request.query.has("keys") || request.query.has("recurse")
         // The rows of a list are filtered.
-        if isList, !api.settings.listsKeysByRight { return (key, clean) }
-        let permitted: [ByteKey] = [key, clean].filter {
+        if isList, !api.settings.listsKeysByRight { return (key, spelling) }
+        let permitted: [ByteKey] = [key, spelling.clean].filter {
             request.caller.permits(.init(isList ? .list : .read, .key, .named($0)))
         }
-        return (permitted.first ?? key, permitted.dropFirst().first)
+        return (permitted.first ?? key, permitted.count == 2 ? spelling : nil)
     }
 
     /// Returns one key without waiting for a change.
@@ -115,7 +117,7 @@ enum KVHandlers {
     }
 
     private static func keys(
-        _ api: HTTPAPI, _ request: APIRequest, _ prefix: ByteKey, or clean: ByteKey?
+        _ api: HTTPAPI, _ request: APIRequest, _ prefix: ByteKey, _ spelling: KeySpelling?
     ) async throws(APIError) -> APIResponse {
         let separator = ByteKey(request.query.first("separator") ?? request.query["seperator"])
         let caller = request.caller
@@ -128,7 +130,7 @@ enum KVHandlers {
                     return false
                 }
             }
-            let answer: Answer<[ByteKey]> = keys(prefix).or(clean.map(keys), if: \.isEmpty)
+            let answer: Answer<[ByteKey]> = spelling?.list(keys, name: { $0 }) ?? keys(prefix)
             return answer.map { Prefiltered($0, isReduced: isReduced) }
         }
         return try await api.read(request, query) { found, mark in
@@ -142,7 +144,7 @@ enum KVHandlers {
 
     static func put(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var put: LogKVPut = try self.put(api, request)
-        let target: WrittenKey = try await WrittenKey(api, request)
+        let target: WrittenKey = try await WrittenKey(put, api, request)
         put.key = .init(target.name.bytes)
         if put.mode == .putAcquire, let clean = target.afterRemoval {
             if let isHeld = try await target.acquire(put, api, request) { return .bool(request, isHeld) }
@@ -214,7 +216,8 @@ enum KVHandlers {
 
     static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var command: LogCommand = try self.delete(api, request)
-        command.kvDelete.key = .init(try await WrittenKey(api, request).name.bytes)
+        let target: WrittenKey = try await WrittenKey(command.kvDelete, api, request)
+        command.kvDelete.key = .init(target.name.bytes)
         return self.delete(request, try await api.propose(command, request))
     }
 
@@ -253,8 +256,8 @@ enum KVHandlers {
 
 extension Answer {
     /// Takes the other value in place of a missing one. A blocking query then waits for both.
-    fileprivate func or(_ other: Answer?, if isMissing: (Value) -> Bool) -> Answer {
-        guard let other, isMissing(self.value) else { return self }
+    fileprivate func or(_ other: Answer, if isMissing: (Value) -> Bool) -> Answer {
+        guard isMissing(self.value) else { return self }
         return Answer(value: other.value, index: max(self.index, other.index), watch: self.watch + other.watch)
     }
 }

@@ -5,34 +5,48 @@ import Registry
 import SwiftProtobuf
 import Units
 
-/// The key or prefix that a write changes. It is the one that a read of the same path finds.
+/// The key or prefix that a write changes. `docs/guides/keys.md` has the rules as a table.
 struct WrittenKey {
-    let name: ByteKey
-    /// Not nil if `name` is not clean. The same path leads to this key as soon as `name` is deleted.
+    private(set) var name: ByteKey
+    /// The other key that the same path leads to as soon as `name` is deleted.
     private(set) var afterRemoval: ByteKey?
 
-    init(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) {
-        let written: ByteKey = ByteKey(Array(request.rest))
-        let isTree: Bool = request.method == .delete && request.query.has("recurse")
-        func isPermitted(_ key: ByteKey) -> Bool { request.caller.permits(.init(.write, .key, .named(key))) }
-        guard let clean = request.cleanKey, !clean.isEmpty, isPermitted(clean),
-            !isTree || Self.namesSameTree(Array(request.rest), Array(clean.bytes)),
-            !request.rest.contains("://".utf8)
-        else {
-            self.name = written
+    init(_ put: LogKVPut, _ api: HTTPAPI, _ request: APIRequest) async throws(APIError) {
+        self.name = ByteKey(Array(request.rest))
+        guard let spelling = Self.spelling(api, request), !spelling.isOfOlderLockCommand(put) else { return }
+        guard Self.mayWrite(spelling.written, request) else {
+            if spelling.policy == .clean || !spelling.leavesFolder { self.name = spelling.clean }
             return
         }
-        let view: ReadView = try await api.view(.default)
-        let exists: Bool = view.reading {
-            isTree ? !$0.kvEntries(prefix: written).value.isEmpty : $0.modifyIndex(ofKey: written) != nil
+        let registry: Registry = try await api.view(.default).registry
+        guard spelling.reachesCleanKey(put, in: registry) else { return }
+        if registry.modifyIndex(ofKey: spelling.written) == nil {
+            self.name = spelling.clean
+        } else {
+            self.afterRemoval = spelling.clean
         }
-        (self.name, self.afterRemoval) = exists && isPermitted(written) ? (written, clean) : (clean, nil)
     }
 
-    /// `a//` and `a/..` must not delete more than they name. The first is often `a/$NAME/` without a name.
-    private static func namesSameTree(_ written: [UInt8], _ clean: [UInt8]) -> Bool {
-        let slash: UInt8 = UInt8(ascii: "/")
-        return written.suffix(2) != [slash, slash] && written.split(separator: slash) == clean.split(separator: slash)
+    init(_ delete: LogKVDelete, _ api: HTTPAPI, _ request: APIRequest) async throws(APIError) {
+        self.name = ByteKey(Array(request.rest))
+        guard let spelling = Self.spelling(api, request), spelling.mayReachCleanKey(delete) else { return }
+        if Self.mayWrite(spelling.written, request) {
+            let view: ReadView = try await api.view(.default)
+            if view.reading({ spelling.meansWrittenKey(delete, in: $0) }) { return }
+        }
+        self.name = spelling.clean
+    }
+
+    /// Nil if only the written name can be changed.
+    private static func spelling(_ api: HTTPAPI, _ request: APIRequest) -> KeySpelling? {
+        guard let spelling = KeySpelling(request, api.settings.keyNames), spelling.kind != .url,
+            !spelling.clean.isEmpty, self.mayWrite(spelling.clean, request)
+        else { return nil }
+        return spelling
+    }
+
+    private static func mayWrite(_ key: ByteKey, _ request: APIRequest) -> Bool {
+        request.caller.permits(.init(.write, .key, .named(key)))
     }
 
     /// Locks `name` only while it exists. Otherwise two sessions could hold the lock, one under each name.
@@ -47,5 +61,72 @@ struct WrittenKey {
         if error.opIndex == 0 { return nil }
         if try await api.view(.default).reading({ $0.session(put.session).value != nil }) { return false }
         throw APIError(500, error.what)
+    }
+}
+
+extension KeySpelling {
+    private static var semaphoreFlags: UInt64 { 0xe0f6_9a2b_aa41_4de0 }
+    /// Bounds the lookups for one name.
+    private static var deepestFolder: Int { 32 }
+
+    fileprivate var leavesFolder: Bool { self.parts.contains { $0.elementsEqual("..".utf8) } }
+
+    /// `lock ./jobs` and `lock -n 2 /` of 0.3.0 look for their keys under the written names. Later versions lock those, too.
+    fileprivate func isOfOlderLockCommand(_ put: LogKVPut) -> Bool {
+        guard put.flags == Self.semaphoreFlags else {
+            return self.hasDots && put.mode == .putAcquire && self.parts.last?.elementsEqual(".lock".utf8) == true
+        }
+        return self.hasDots || self.kind == .leadingSlash && self.parts.count == 2
+    }
+
+    /// Where a put goes while no key has the written name.
+    fileprivate func reachesCleanKey(_ put: LogKVPut, in registry: Registry) -> Bool {
+        if self.policy == .clean { return true }
+        guard let entry = registry.kvEntry(self.clean).value else {
+            return self.kind == .leadingSlash && !self.isInWrittenTree(registry, isNew: true)
+        }
+        // An index or a session is about the key that a read finds, and can't match another one by accident.
+        if put.mode == .putCas || put.mode == .putRelease { return true }
+        let isHeld: Bool = !entry.session.isEmpty
+        switch self.kind {
+        case .leadingSlash: return isHeld || put.mode == .putAcquire || !self.isInWrittenTree(registry)
+        case .emptyPart: return true
+        case .dotsOrEscapes, .url: return isHeld && put.mode == .putAcquire
+        }
+    }
+
+    fileprivate func mayReachCleanKey(_ delete: LogKVDelete) -> Bool {
+        guard self.policy == .clean else { return self.kind == .leadingSlash || delete.mode == .deleteCas }
+        // `a//` and `a/..` must not delete more than they name.
+        return delete.mode != .deleteTree || !self.hasDots && !self.written.bytes.suffix(2).elementsEqual("//".utf8)
+    }
+
+    fileprivate func meansWrittenKey(_ delete: LogKVDelete, in registry: Registry) -> Bool {
+        func exists(_ name: ByteKey, after index: UInt64 = 0) -> Bool {
+            guard delete.mode == .deleteTree else { return registry.modifyIndex(ofKey: name) ?? 0 > index }
+            return registry.hasKey(below: name) { $0.modifyIndex > index }
+        }
+        if exists(self.written) { return true }
+        if self.policy == .clean || delete.mode == .deleteCas { return false }
+        // A repeated delete must not go on to the other name.
+        if let index = registry.deletionIndex(ofKey: self.written), !exists(self.clean, after: index) { return true }
+        return self.isInWrittenTree(registry)
+    }
+
+    /// True if the nearest folder with other keys has them under the leading slash. Its list shows only those.
+    private func isInWrittenTree(_ registry: Registry, isNew: Bool = false) -> Bool {
+        let bytes: [UInt8] = Array(self.written.bytes)
+        let ends: [Int] = bytes.indices.filter { bytes[$0] == Self.slash }
+        for end in ends.prefix(Self.deepestFolder).reversed() {
+            // All programs share the root, so its other keys say nothing about one that exists.
+            if end == 0, !isNew { return false }
+            let hasNeighbour: Bool = registry.hasKey(below: ByteKey(Array(bytes[...end]))) {
+                $0.key != self.written && (end > 0 || $0.flags != Self.semaphoreFlags)
+                    && Self.hasOnlyLeadingSlash($0.key)
+            }
+            if hasNeighbour { return true }
+            if registry.hasKey(below: ByteKey(Array(bytes[...end].dropFirst())), where: { _ in true }) { return false }
+        }
+        return false
     }
 }
