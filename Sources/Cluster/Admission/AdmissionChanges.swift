@@ -119,7 +119,7 @@ public struct AdmissionChanges: Sendable {
         if found.isEmpty { throw .refused(.notFound, Self.unknown(text, in: ledger)) }
         let new = found.filter { ledger.shutOut($0.nodeID) == nil }
         if new.isEmpty { return ledger.listed(found.compactMap { ledger.shutOut($0.nodeID) }, now: .now()) }
-        if let text = ServerRemoval.obstacle(to: new.map(\.nodeID), among: servers) {
+        if let text = await self.cluster.obstacle(toRemoving: new.map(\.nodeID)) {
             throw .refused(.conflict, text)
         }
         try await self.prepareServers()
@@ -214,21 +214,5 @@ extension Ledger {
                 address: servers.first { NodeID($0.id).uuid == node.id }?.address, time: time,
                 tokens: Array(tokens.prefix(namesMax)), services: Array(services.sorted().prefix(namesMax)))
         }
-    }
-}
-
-public enum ServerRemoval {
-    /// Why the cluster would stop without these nodes. Nil if it would go on.
-    public static func obstacle(to ids: [NodeID], among servers: [ServerHealth]) -> String? {
-        let voters = servers.filter(\.isVoter)
-        let remaining = voters.filter { !ids.contains(NodeID($0.member.id)) }
-        if remaining.count == voters.count { return nil }
-        if remaining.isEmpty { return "this is the only server: add another one first" }
-        let silent = remaining.filter { $0.lastContact > .seconds(5) || $0.isQuarantined }
-        if 2 * (remaining.count - silent.count) > remaining.count { return nil }
-        let names = silent.map(\.member.name).joined(separator: ", ")
-        return
-            "the other servers would have no majority without \(names): bring back what is missing, or remove it first "
-            + "with serai operator raft remove-peer"
     }
 }

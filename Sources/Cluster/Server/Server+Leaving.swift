@@ -19,11 +19,18 @@ extension Server {
         }
     }
 
-    /// False if no majority answers, which would have to agree.
-    public func canLeave() async -> Bool {
-        if self.isAlone { return true }
-        if (try? await self.view(.consistent, timeout: Attempts.holdTime)) != nil { return true }
-        return await self.isOutside() == true
+    /// Why this server must go on, in words for the operator. Nil if there is a quorum both with it and without it.
+    public func refusalToLeave() async -> String? {
+        if self.isAlone { return nil }
+        if (try? await self.view(.consistent, timeout: Attempts.holdTime)) != nil {
+            return await self.quorumLoss(without: self.nodeID).map {
+                "this server can't leave, and keeps running: \($0)"
+            }
+        }
+        if await self.isOutside() == true { return nil }
+        return
+            "No cluster leader: this server can't leave, and keeps running. Bring back a majority of the servers, or use "
+            + "serai operator raft recover. SIGTERM stops it"
     }
 
     /// Leaves the Raft configuration, so that the remaining servers don't have to wait for this one. The last voter

@@ -1,3 +1,4 @@
+import Admission
 import Certificates
 import ClusterAPI
 import Logging
@@ -39,6 +40,12 @@ extension Server {
     private static let changeInProgress = "another membership change is in progress: try again"
 
     public func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) {
+        // A leader of an older version removes without this check.
+        if request.kind == .remove, !self.isLeader, let member = self.member(namedIn: request),
+            let obstacle = await self.quorumLoss(without: member.id)
+        {
+            throw .refused(.failed, obstacle)
+        }
         var attempts = Attempts(now: SystemClock.now(), timeout: .seconds(15))
         let isLeaving = request.kind == .remove && request.nodeID == self.nodeID.rawValue
         while true {
@@ -113,16 +120,27 @@ extension Server {
         return Self.acknowledged
     }
 
+    private func member(namedIn admin: PeerRaftAdmin) -> Member? {
+        self.currentConfiguration.allMembers.first {
+            admin.nodeID != 0 ? $0.id.rawValue == admin.nodeID : $0.address == admin.address
+        }
+    }
+
+    /// Why no quorum would be left. Raft itself refuses to remove the last voter.
+    func quorumLoss(without id: NodeID) async -> String? {
+        guard self.currentConfiguration.voters.count > 1 else { return nil }
+        return await self.obstacle(toRemoving: [id])
+    }
+
+    /// Each command and job removes servers through this function. It refuses if no quorum would be left.
     /// - Parameter identity: the user who requested it, for the log.
     func remove(_ admin: PeerRaftAdmin, by identity: String) async -> PeerResponse {
-        let members = self.loop.published.withLock { $0.configuration.allMembers }
-        guard
-            let member = members.first(where: {
-                admin.nodeID != 0 ? $0.id.rawValue == admin.nodeID : $0.address == admin.address
-            })
-        else {
+        guard let member = self.member(namedIn: admin) else {
             let what = admin.nodeID != 0 ? "id \"\(NodeID(admin.nodeID).uuid)\"" : "address \"\(admin.address)\""
             return .failure(.failed, "\(what) was not found in the Raft configuration")
+        }
+        if self.isLeader, let obstacle = await self.quorumLoss(without: member.id) {
+            return self.isLeader ? .failure(.failed, obstacle) : self.response(to: .notLeader(nil))
         }
         if member.id == self.nodeID {
             // The next leader removes this server, because a removed server could not revoke its own certificate.

@@ -30,11 +30,7 @@ final class Departure: Sendable {
 
     /// Returns when the node has left. A server without a majority goes on: it may be the last one that answers stale reads.
     func ask() async throws(LocalAgentError) {
-        if case .server(let server) = self.role, await !server.canLeave() {
-            throw .failed(
-                "No cluster leader: this server can't leave, and keeps running. Bring back a majority of the servers, or use "
-                    + "serai operator raft recover. SIGTERM stops it")
-        }
+        if case .server(let server) = self.role, let refusal = await server.refusalToLeave() { throw .failed(refusal) }
         self.state.withLock { $0.isAsked = true }
         self.stop()
         let end = SystemClock.now() + .seconds(45)

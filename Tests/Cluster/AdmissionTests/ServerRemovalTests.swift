@@ -23,6 +23,16 @@ import Units
         #expect(self.servers(recovering: 2).map { $0.isHealthy(AutopilotSettings()) } == [true, false, true])
     }
 
+    @Test func aServerCountsOnlyWithARecentResponseAndTheCommittedEntries() {
+        var servers = self.servers()
+        for position in servers.indices { servers[position].lastIndex = 9 }
+        (servers[1].lastContact, servers[1].lastIndex) = (.milliseconds(200), 8)
+        #expect(ServerRemoval.obstacle(to: [NodeID(3)], among: servers, silence: .seconds(1), index: 8) == nil)
+        #expect(ServerRemoval.obstacle(to: [NodeID(3)], among: servers, silence: .milliseconds(100)) != nil)
+        #expect(ServerRemoval.obstacle(to: [NodeID(3)], among: servers, index: 9) != nil)
+        #expect(ServerRemoval.obstacle(to: [NodeID(2)], among: servers, silence: .milliseconds(100), index: 9) == nil)
+    }
+
     @Test func aServerThatRecoversItsLogDoesNotCountForTheMajorityThatRemains() {
         #expect(ServerRemoval.obstacle(to: [NodeID(3)], among: self.servers()) == nil)
         #expect(ServerRemoval.obstacle(to: [NodeID(2)], among: self.servers(recovering: 2)) == nil)

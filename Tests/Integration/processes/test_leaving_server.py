@@ -1,4 +1,4 @@
-# takes: 45 s
+# takes: 60 s
 """`serai leave` on a server says what has happened, and a server that has left can come back."""
 
 from harness import PRODUCTION, eventually
@@ -30,6 +30,20 @@ def test_a_server_that_is_killed_before_its_removal_stays(cluster):
     server.start()
     eventually(lambda: not (server.data / "raft/leaving").exists())
     assert set(server.data.glob("raft.left-*")) == before
+
+
+def test_no_command_removes_a_server_that_the_quorum_needs(cluster):
+    cluster.wait_until_healthy()
+    leader = cluster.leader()
+    living, dead = (one for one in cluster.servers if one is not leader)
+    ids = {row["Node"]: row["ID"] for row in leader.get("/v1/operator/raft/configuration")["Servers"]}
+    dead.kill()
+    remove = ["operator", "raft", "remove-peer", "-id", ids[living.name]]
+    for server, words in [(living, ["leave"]), (leader, ["leave"]), (living, remove), (leader, remove)]:
+        done = server.serai(*words, check=False)
+        assert done.returncode == 1 and f"no majority without {dead}" in done.stderr, done
+        assert living.put("/v1/kv/after", 1) and len(leader.voters()) == 3
+    dead.start()
 
 
 def test_a_server_without_a_majority_does_not_leave(cluster):
