@@ -70,7 +70,7 @@ public final class LogInspector {
     public func summary() throws(StorageError) -> Summary {
         do {
             let format = Int(try self.file.integer("PRAGMA user_version") ?? 0)
-            if format > LogStorage.format {
+            if LogStorage.isNewer(format: format) {
                 throw StorageError.newerFormat(file: "raft.db", found: format, supported: LogStorage.format)
             }
             var summary = Summary(

@@ -124,7 +124,7 @@ struct LogOpening {
         do {
             return try self.openConnection(isNew: isNew)
         } catch let failure as SQLiteFailure {
-            if failure.isDamage { throw .damaged(failure.text) }
+            if failure.isDamage || failure.isForeignSchema && self.hasInvalidSchemaFormat { throw .damaged(failure.text) }
             if failure.isBusy { throw .refused(.locked(directory: self.directory, owner: "another SQLite connection")) }
             if failure.isFull { throw .refused(.diskFull) }
             throw .refused(.fatal("opening raft.db: \(failure.text)"))
@@ -135,6 +135,11 @@ struct LogOpening {
         }
     }
 
+    /// SQLite knows the schema formats 1 to 4, and has no error code of its own for others.
+    private var hasInvalidSchemaFormat: Bool {
+        ((try? self.fileSystem.read(self.path, at: 47, count: 1))?.first ?? 0) > 4
+    }
+
     private func openConnection(isNew: Bool) throws -> Opened {
         // Set EXCLUSIVE before anything reads the file. Then the index of the write-ahead log is kept on the heap,
         // there is no shared-memory file, and SQLite rejects a second connection. A single connection also avoids a bug
@@ -143,8 +148,12 @@ struct LogOpening {
             path: self.path, vfs: self.fileSystem.vfsName,
             firstStatements: ["PRAGMA locking_mode=EXCLUSIVE", "PRAGMA page_size=4096"])
         let format = Int(try file.integer("PRAGMA user_version") ?? 0)
-        if format > LogStorage.format {
+        if LogStorage.isNewer(format: format) {
             throw StorageError.newerFormat(file: self.path, found: format, supported: LogStorage.format)
+        }
+        // SQLite would open such a file, and refuse each write.
+        if !isNew, let version = file.bytes(at: 18, count: 1)?.first, version > 2 {
+            throw SQLiteFailure(code: SQLITE_CORRUPT, message: "the header has the write version \(version)")
         }
         try self.setPragmas(file)
         do {

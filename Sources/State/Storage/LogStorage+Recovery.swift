@@ -69,7 +69,7 @@ extension LogStorage {
         try self.scanLog(&scan, snapshot: snapshot?.index ?? .zero)
         self.reconcile(&scan, with: snapshot)
         self.compareWithPromise(&scan)
-        if scan.isQuarantined, !scan.pagesDamaged, let finding = try self.pageDamage() {
+        if !scan.pagesDamaged, let finding = try self.lastingPageDamage(&scan) {
             scan.damagePages(finding)
             self.reconcile(&scan, with: snapshot)
             self.compareWithPromise(&scan)
@@ -115,18 +115,6 @@ extension LogStorage {
             throw error
         } catch {
             throw self.end("reading the log: \(error)")
-        }
-    }
-
-    /// Checks the structure of the whole database, because damage in one place makes other damage likely, and a repair
-    /// needs a database that can be written. Returns nil when the structure is intact.
-    private func pageDamage() throws(StorageError) -> String? {
-        do throws(SQLiteFailure) {
-            let verdict = try self.file.text("PRAGMA quick_check(1)") ?? "ok"
-            return verdict == "ok" ? nil : "raft.db has damaged pages: \(verdict)"
-        } catch {
-            guard error.isDamage else { throw self.fail(error, "checking the pages of raft.db") }
-            return "raft.db has damaged pages: \(error.text)"
         }
     }
 

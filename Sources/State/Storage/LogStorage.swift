@@ -43,6 +43,7 @@ public final class LogStorage {
     /// Why this object has become unusable; nil while it works.
     private(set) var broken: String?
 
+    /// Later formats must skip 3, 5, 9 and so on. These numbers count as a 1 with a flipped bit.
     public static let format = 1
     /// "SERA": SQLite's application id for Serai's files.
     static let applicationID = 0x5345_5241
