@@ -30,6 +30,7 @@ extension Server {
         }
         (standing.isQuarantined, standing.damage) = (published.isQuarantined, self.damageAtStart)
         standing.damagedSnapshot = self.snapshotLoop.watch.damage
+        standing.damagedLog = self.storageLoop.watch.damage
         (standing.folder, standing.isFull) = (self.settings.dataDirectory, self.fullFolder != nil)
         standing.rolledBack = published.lostEntries.filter {
             now.since($0.value) < .milliseconds(ServerStatus.memory)

@@ -122,7 +122,10 @@ public final class Server: Sendable {
                 "the certificate could not be saved, but it is in use", metadata: ["error": "\(error)"])
         }
         let storageLoop = StorageLoop(
-            directory: settings.dataDirectory, logger: logger, report: { loop.report($0) }, fatal: settings.fatal)
+            directory: settings.dataDirectory, logger: logger, report: { loop.report($0) }, fatal: settings.fatal,
+            hasLeader: {
+                loop.published.withLock { $0.isLeader || SystemClock.now() < $0.lastLeaderContact + .seconds(2) }
+            })
         self.storageLoop = storageLoop
         let journal = Journal(
             path: "\(ServerFiles.logDirectory(settings.dataDirectory))/journal.db", sealer: sealer,

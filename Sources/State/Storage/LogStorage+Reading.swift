@@ -54,11 +54,20 @@ extension LogStorage {
 
     // MARK: - Scrubbing
 
+    public enum ScrubDamage: Equatable, Sendable {
+        /// The content of an entry. A compaction removes it.
+        case entry(String)
+        /// The structure of the file, or the disk can't read it. Only the next start can replace the file.
+        case pages(String)
+    }
+
     public struct ScrubResult: Equatable, Sendable {
         /// The number of entries that were read and found intact.
         public var verified: Int
         /// The end of the log was reached. The next call starts again at its beginning.
         public var finished: Bool
+        /// Damage ends the round, too.
+        public var damage: ScrubDamage?
 
         public init(verified: Int, finished: Bool) {
             self.verified = verified
@@ -66,26 +75,56 @@ extension LogStorage {
         }
     }
 
-    /// Reads the next `entries` entries from disk and checks their links. Damage is fatal, and the next start puts the
-    /// server in quarantine. It is better to find damage while the other servers still have intact copies.
-    public func scrub(entries count: Int) throws(StorageError) -> ScrubResult {
+    /// Reads the next `entries` entries from the file and checks their links. It stops early after `maxBytes`.
+    ///
+    /// The log stays usable after a finding, because the server's memory may have the last sound copy.
+    public func scrub(entries count: Int, maxBytes: Int = .max) throws(StorageError) -> ScrubResult {
         try self.ensureUsable()
-        if self.scrubbed < self.position.first.previous || self.scrubbed >= self.position.last {
-            self.scrubbed = self.position.first.previous
-        }
-        let start = self.scrubbed
         if self.position.isEmpty || count < 1 { return ScrubResult(verified: 0, finished: self.position.isEmpty) }
-        let end = min(start.advanced(by: count), self.position.last)
-        guard var before = try self.link(at: start) else { throw self.end("entry \(start) can't be read back") }
-        let rows = self.statements.range
-        rows.bind(1, start.next.rawValue)
+        if self.scrubbed < self.position.first || self.scrubbed >= self.position.last {
+            self.scrubbed = self.position.first.previous
+            // SQLite's cache would hide what the file has.
+            sqlite3_db_release_memory(self.file.connection)
+        }
+        let start: LogIndex = self.scrubbed
+        var result = ScrubResult(verified: 0, finished: false)
+        do throws(SQLiteFailure) {
+            result.damage = try self.scrub(through: min(start.advanced(by: count), self.position.last), maxBytes)
+        } catch {
+            result.damage = .pages(error.text)
+        }
+        result.verified = self.scrubbed.distance(from: start)
+        result.finished = result.damage != nil || self.scrubbed == self.position.last
+        if result.finished { self.scrubbed = .zero }
+        return result
+    }
+
+    private func scrub(through end: LogIndex, _ maxBytes: Int) throws(SQLiteFailure) -> ScrubDamage? {
+        var before: (term: Term, chain: Chain) = (self.position.termBefore, self.position.chainBefore)
+        if self.scrubbed >= self.position.first {
+            guard let link = try self.statements.link(at: self.scrubbed) else {
+                return .pages("entry \(self.scrubbed) is missing")
+            }
+            before = link
+        }
+        let rows: SQLiteStatement = self.statements.range
+        rows.bind(1, self.scrubbed.next.rawValue)
         rows.bind(2, end.rawValue)
         defer { rows.reset() }
-        while try self.guarded("scrubbing", { () throws(SQLiteFailure) in try rows.step() }) {
-            self.scrubbed = try self.verify(LogRow(rows), after: self.scrubbed, &before).index
+        var bytes: Int = 0
+        while self.scrubbed < end, bytes < maxBytes {
+            let index: LogIndex = self.scrubbed.next
+            guard try rows.step(), rows.unsigned(0) == index.rawValue else {
+                return .pages("entry \(index) is missing")
+            }
+            let row = LogRow(rows)
+            guard let sound = try? row.verified(after: self.scrubbed, term: before.term, chain: before.chain) else {
+                return .entry("the checksum of entry \(index) is wrong")
+            }
+            (before, self.scrubbed) = ((row.term, sound.link), index)
+            bytes += row.data.count
         }
-        if self.scrubbed != end { throw self.end("entry \(self.scrubbed.next) can't be read back") }
-        return ScrubResult(verified: end.distance(from: start), finished: end == self.position.last)
+        return nil
     }
 }
 

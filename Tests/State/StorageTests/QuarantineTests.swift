@@ -353,18 +353,30 @@ import Units
         try log.commit([batch(entries(11...12, term: 1))])
     }
 
+    @Test func damageFoundByScrubbingEndsWithACompaction() throws {
+        let disk = try self.disk(checkpointed: true)
+        let (log, _) = try open(disk)
+        try self.flip("entry 30 of 2", on: disk)
+        #expect(try log.scrub(entries: 100, maxBytes: 1) == .init(verified: 1, finished: false))
+        #expect(try log.scrub(entries: 100).damage == .entry("the checksum of entry 30 is wrong"))
+        let snapshot = meta(40, 2, chain: try #require(try log.chain(at: LogIndex(40))))
+        try log.commit([batch(entries(41...41, term: 2))])
+        while try log.compact(through: LogIndex(40)) {}
+        #expect(try log.scrub(entries: 100) == .init(verified: 1, finished: true))
+        disk.crash(seed: 1, .keepAll)
+        let (again, recovery) = try open(disk, snapshot: snapshot)
+        #expect(recovery.findings.isEmpty && again.lastIndex == LogIndex(41))
+    }
+
     @Test func damageFoundWhileRunningEndsTheLogAndTheRestartQuarantines() throws {
         let disk = try self.disk(checkpointed: true)
         let (log, _) = try open(disk)
         try self.flip("entry 30 of 2", on: disk)
-        // This connection's cache may hide the damage but must not make it worse. When the page is no longer in the
-        // cache, the damage is a fatal error.
-        for _ in 0..<4 {
-            do { _ = try log.scrub(entries: 10) } catch {
-                #expect(error == .fatal("reading the log: damaged(\"the checksum of entry 30 is wrong\")"))
-                #expect(throws: StorageError.self) { try log.commit([batch(entries(41...41, term: 2))]) }
-            }
+        #expect(try log.scrub(entries: 100).damage != nil)
+        #expect(throws: StorageError.fatal("reading the log: damaged(\"the checksum of entry 30 is wrong\")")) {
+            try log.entries(from: LogIndex(1), to: LogIndex(40), maxBytes: 1 << 20)
         }
+        #expect(throws: StorageError.self) { try log.commit([batch(entries(41...41, term: 2))]) }
         disk.crash(seed: 1, .keepAll)
         let again = try LogStorage(directory: "/n1", settings: smallSettings, fileSystem: disk)
         #expect(try again.recover(snapshot: nil).restored.quarantinedUntil == LogIndex(40))

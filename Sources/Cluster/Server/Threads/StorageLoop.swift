@@ -39,6 +39,7 @@ final class StorageLoop: @unchecked Sendable {
     let isWithoutRoom = Atomic(false)
     /// True while a recovery saves the state. The log may be damaged, so nothing reads more of it than it must.
     let isSparing: Atomic<Bool> = Atomic(false)
+    let watch: LogWatch
     private let directory: String
     private let logger: Logger
     private let report: @Sendable (ReplicaInput) -> Void
@@ -52,8 +53,9 @@ final class StorageLoop: @unchecked Sendable {
 
     init(
         directory: String, logger: Logger, report: @escaping @Sendable (ReplicaInput) -> Void,
-        fatal: @escaping @Sendable (String) -> Void
+        fatal: @escaping @Sendable (String) -> Void, hasLeader: @escaping @Sendable () -> Bool
     ) {
+        self.watch = LogWatch(logger: logger, report: report, hasLeader: hasLeader)
         self.directory = directory
         self.logger = logger
         self.report = report
@@ -72,6 +74,7 @@ final class StorageLoop: @unchecked Sendable {
         self.isFull = false
         self.compactThrough = .zero
         while let items = self.inbox.take(timeout: self.pause) {
+            if items.isEmpty, self.mayScrub { self.watch.readSlice(of: storage) }
             for item in items {
                 switch item {
                 case .persist(let batches): self.waiting += batches
@@ -94,7 +97,12 @@ final class StorageLoop: @unchecked Sendable {
     /// How long to sleep while there are no requests.
     private var pause: Nanoseconds {
         if self.compactThrough > .zero, !self.isSparing.load(ordering: .relaxed) { return .zero }
+        if self.mayScrub, let pause = self.watch.pause { return pause }
         return self.isFull ? .milliseconds(250) : .milliseconds(500)
+    }
+
+    private var mayScrub: Bool {
+        !self.isFull && self.compactThrough == .zero && !self.isSparing.load(ordering: .relaxed)
     }
 
     private func commit(_ storage: LogStorage) {

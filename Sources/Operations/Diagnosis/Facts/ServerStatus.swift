@@ -38,6 +38,8 @@ public struct ServerStatus: Sendable, Equatable, Codable {
     public var damage: String?
     /// The flaw of the newest snapshot, until the server has written another one.
     public var damagedSnapshot: String?
+    /// Damage to the log that only a restart heals.
+    public var damagedLog: String?
     /// The ids of the servers that lacked acknowledged entries in the last `memory`, as this one saw while it led.
     public var rolledBack: [String]?
     public var folder: String = ""

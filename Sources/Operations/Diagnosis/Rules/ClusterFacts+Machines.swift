@@ -4,8 +4,8 @@ import Units
 extension ClusterFacts {
     var machineFindings: [Finding] {
         [
-            self.fullDisks, self.failingDisks, self.quarantines, self.damagedSnapshots, self.repairedDisks,
-            self.rolledBackDisks,
+            self.fullDisks, self.failingDisks, self.quarantines, self.damagedLogs, self.damagedSnapshots,
+            self.repairedDisks, self.rolledBackDisks,
             self.starvation, self.slowDisks,
         ]
         .compactMap { $0 }
@@ -53,6 +53,14 @@ extension ClusterFacts {
                 : "Only a leader can restore the log. Bring back a majority of sound servers, or their true files.",
             command: { _ in Words.showLog }
         ) { $0.standing.flatMap { $0.isQuarantined ? $0.damage ?? "confirmed entries are missing" : nil } }
+    }
+
+    private var damagedLogs: Finding? {
+        self.finding(
+            "disk-damaged", .critical, "The log of a running server has damaged pages",
+            remedy:
+                "Check the disk. Restart that server while the others are healthy: the leader then restores the log.",
+            command: { _ in Words.showLog }, { $0.standing?.damagedLog })
     }
 
     private var damagedSnapshots: Finding? {
