@@ -124,7 +124,9 @@ struct LogOpening {
         do {
             return try self.openConnection(isNew: isNew)
         } catch let failure as SQLiteFailure {
-            if failure.isDamage || failure.isForeignSchema && self.hasInvalidSchemaFormat { throw .damaged(failure.text) }
+            if failure.isDamage || failure.isForeignSchema && self.hasInvalidSchemaFormat {
+                throw .damaged(failure.text)
+            }
             if failure.isBusy { throw .refused(.locked(directory: self.directory, owner: "another SQLite connection")) }
             if failure.isFull { throw .refused(.diskFull) }
             throw .refused(.fatal("opening raft.db: \(failure.text)"))
