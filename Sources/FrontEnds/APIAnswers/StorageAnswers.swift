@@ -88,7 +88,7 @@ extension JournalChange {
     /// - Parameter name: what the author's token is called; "" if it has no name or is no token.
     public init(_ row: JournalRow, by name: String) {
         self.init(
-            ID: row.id, Index: row.index.rawValue, Time: RFC3339.format(row.wallTime), Kind: row.kind.rawValue,
+            ID: row.id, Index: row.index.rawValue, Time: RFC3339.format(row.shownTime), Kind: row.kind.rawValue,
             Action: row.action.rawValue, Name: JSONPiece { $0.string(bytes: row.name.bytes) }, Service: row.service,
             ServiceID: row.instance, Node: row.node, Before: row.before, After: row.after, Fields: row.fields,
             Text: row.text, By: row.by, ByName: name, Count: row.count,

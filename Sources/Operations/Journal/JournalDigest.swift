@@ -96,9 +96,11 @@ struct JournalDigest: Sendable {
         _ kind: JournalRow.Kind, _ action: JournalRow.Action, _ name: ByteKey, _ entry: LoggedChanges
     ) -> JournalRow {
         self.lastID += 1
-        return JournalRow(
+        var row = JournalRow(
             id: self.lastID, index: entry.index, wallTime: entry.wallTime, by: entry.by, kind: kind, action: action,
             name: name)
+        row.timeOfDay = entry.timeOfDay
+        return row
     }
 
     // MARK: - Across restarts

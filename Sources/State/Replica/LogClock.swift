@@ -6,7 +6,7 @@ import Units
 /// any leader. It lasts longer by the time between one leader's last entry and the moment when the next leader received it.
 ///
 /// Only the first entry of a log takes its time from a wall clock. After a long outage, the log's time is behind real
-/// time. Only the journal shows that: its rows have the log's time.
+/// time. Entries then also have the time of day, for the journal.
 public struct LogClock: Sendable {
     /// The newest known time in the log, in nanoseconds; zero when there is none.
     private var newest: UInt64
@@ -27,6 +27,11 @@ public struct LogClock: Sendable {
     /// The process was suspended for this long. Entries that it stamped before may leave only now, so the pause does
     /// not count as elapsed time.
     public mutating func stoodStill(for time: Nanoseconds) { self.learnedAt = self.learnedAt + time }
+
+    /// True if an entry needs no time of day of its own.
+    static func isClose(_ time: UInt64, to wallTime: UInt64) -> Bool {
+        max(time, wallTime) - min(time, wallTime) < Nanoseconds.milliseconds(100).rawValue
+    }
 
     public mutating func stamp(at now: Instant, wallTime: UInt64) -> UInt64 {
         if self.newest == 0 { self.learn(wallTime, at: now) }

@@ -31,6 +31,7 @@ extension Replica {
         self.admitOwnNode(of: &stamped, at: now)
         stamped.format = Self.envelopeFormat
         stamped.wallTimeNs = self.clock.stamp(at: now, wallTime: wallTime)
+        stamped.timeOfDayNs = LogClock.isClose(stamped.wallTimeNs, to: wallTime) ? 0 : wallTime
         guard let bytes = stamped.wireBytes else {
             directives.append(.refuse(token: token, .invalid("the command cannot be encoded"), mayApply: false))
             return
@@ -104,7 +105,8 @@ extension Replica {
             if !applied.changes.isEmpty {
                 self.changes.append(
                     LoggedChanges(
-                        index: entry.index, wallTime: envelope.wallTimeNs, by: envelope.identity,
+                        index: entry.index, wallTime: envelope.wallTimeNs, timeOfDay: envelope.timeOfDayNs,
+                        by: envelope.identity,
                         changes: applied.changes))
             }
             return applied

@@ -22,17 +22,31 @@ public final class JournalStorage {
         CREATE TABLE IF NOT EXISTS journal(id INTEGER PRIMARY KEY, log_index INTEGER NOT NULL, wall_time_ns INTEGER NOT NULL,
           author TEXT NOT NULL, kind TEXT NOT NULL, action TEXT NOT NULL, name NOT NULL, service TEXT NOT NULL,
           node TEXT NOT NULL, was TEXT NOT NULL, became TEXT NOT NULL, fields TEXT NOT NULL, text TEXT NOT NULL,
-          count INTEGER NOT NULL, value BLOB, instance TEXT NOT NULL DEFAULT '')
+          count INTEGER NOT NULL, value BLOB, instance TEXT NOT NULL DEFAULT '',
+          time_of_day_ns INTEGER NOT NULL DEFAULT 0)
         """,
         "CREATE TABLE IF NOT EXISTS journal_state(key TEXT PRIMARY KEY, value INTEGER NOT NULL)",
     ]
-    private static let columns =
-        "id,log_index,wall_time_ns,author,kind,action,name,service,node,was,became,fields,text,count,value,instance"
+    private static let firstColumns: String =
+        "id,log_index,wall_time_ns,author,kind,action,name,service,node,was,became,fields,text,count,value"
+    /// Files of earlier versions lack these.
+    private static let laterColumns: [(name: String, type: String, absent: String)] = [
+        ("instance", "TEXT", "''"), ("time_of_day_ns", "INTEGER", "0"),
+    ]
+    private static let columns: String = firstColumns + laterColumns.map { "," + $0.name }.joined()
+    private static let shownTime: String = "coalesce(nullif(time_of_day_ns,0),wall_time_ns)"
 
-    /// The columns in a file. Earlier versions had no `instance`.
+    private static func has(_ column: String, in file: SQLiteFile) throws(SQLiteFailure) -> Bool {
+        try file.integer("SELECT count(*) FROM pragma_table_info('journal') WHERE name='\(column)'") == 1
+    }
+
+    /// The columns in a file, with constants for those that it lacks.
     private static func present(in file: SQLiteFile) throws(SQLiteFailure) -> String {
-        let isThere = try file.integer("SELECT count(*) FROM pragma_table_info('journal') WHERE name='instance'") == 1
-        return isThere ? self.columns : String(self.columns.dropLast("instance".count)) + "''"
+        var names: [String] = [self.firstColumns]
+        for column in self.laterColumns {
+            names.append(try self.has(column.name, in: file) ? column.name : column.absent)
+        }
+        return names.joined(separator: ",")
     }
 
     /// - Throws: `.newerFormat`; `.locked` when another process has the file open; `.corrupt` when the file is damaged.
@@ -51,8 +65,8 @@ public final class JournalStorage {
             // `VACUUM` needs no folder for temporary files then.
             try file.pragma("temp_store", "MEMORY", expecting: "2")
             for table in Self.tables { try file.execute(table) }
-            if try Self.present(in: file) != Self.columns {
-                try file.execute("ALTER TABLE journal ADD COLUMN instance TEXT NOT NULL DEFAULT ''")
+            for (name, type, absent) in Self.laterColumns where try !Self.has(name, in: file) {
+                try file.execute("ALTER TABLE journal ADD COLUMN \(name) \(type) NOT NULL DEFAULT \(absent)")
             }
             try file.execute("PRAGMA user_version=\(Self.format)")
             self.putRow = try file.prepare(Self.insertion)
@@ -74,7 +88,7 @@ public final class JournalStorage {
     }
 
     private static let insertion =
-        "INSERT OR REPLACE INTO journal(\(columns)) VALUES(?1,?2,?3,?4,?5,?6,?7,?8,?9,?10,?11,?12,?13,?14,?15,?16)"
+        "INSERT OR REPLACE INTO journal(\(columns)) VALUES(?1,?2,?3,?4,?5,?6,?7,?8,?9,?10,?11,?12,?13,?14,?15,?16,?17)"
     private static let stateInsertion = "INSERT OR REPLACE INTO journal_state(key,value) VALUES(?1,?2)"
 
     private static func error(_ error: any Error) -> StorageError {
@@ -187,6 +201,7 @@ public final class JournalStorage {
         statement.bind(14, row.count)
         if let value = row.value { statement.bind(15, value) }
         statement.bind(16, row.instance)
+        statement.bind(17, row.timeOfDay)
         try statement.run()
     }
 
@@ -215,9 +230,9 @@ public final class JournalStorage {
 
     /// The newest rows first.
     public func rows(_ query: JournalQuery) throws(StorageError) -> [JournalRow] {
-        var terms = ["id>?1", "wall_time_ns>=?2"]
+        var terms = ["id>?1", "\(Self.shownTime)>=?2"]
         if query.before != nil { terms.append("id<?3") }
-        if query.until != nil { terms.append("wall_time_ns<?4") }
+        if query.until != nil { terms.append("\(Self.shownTime)<?4") }
         if query.service != nil {
             terms.append("(service=?5 COLLATE NOCASE OR (kind='intention' AND name=?5 COLLATE NOCASE))")
         }
@@ -273,7 +288,7 @@ public final class JournalStorage {
         row.fields = at.text(11).split(separator: ",").map(String.init)
         (row.text, row.count) = (at.text(12), at.unsigned(13))
         row.value = at.isNull(14) ? nil : at.bytes(14)
-        row.instance = at.text(15)
+        (row.instance, row.timeOfDay) = (at.text(15), at.unsigned(16))
         return row
     }
 

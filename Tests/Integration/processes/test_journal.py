@@ -1,6 +1,7 @@
 # takes: 25 s
 """The journal: every server tells the same, also one that lost its journal or got its state from another server."""
 
+import datetime
 import time
 
 import pytest
@@ -72,3 +73,17 @@ def test_all_nodes_tell_the_same(cluster):
     lines = agent.serai("journal", "-service", "web").stdout.splitlines()
     assert len(lines) == 3
     assert lines[-1].endswith("check service:web of web on agent-1: passing (was critical)  (by agent-1)")
+
+
+def test_rows_have_the_time_of_day_after_an_outage(cluster):
+    for server in cluster.servers:
+        server.kill()
+    time.sleep(3)
+    cluster.start()
+    began = time.time()
+    cluster.leader().put("/v1/kv/after-outage", 1)
+    row = next(row for row in common_journal(cluster) if row["Name"] == "after-outage")
+    assert began - 1 < datetime.datetime.fromisoformat(row["Time"]).timestamp() < time.time() + 1
+    moment = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(began - 1))
+    assert row in journal(cluster.agent(), f"since={moment}")
+    assert row not in journal(cluster.agent(), f"until={moment}")

@@ -45,6 +45,17 @@ def test_commands_for_lasting_things_name_the_wrong_clock(cluster):
     assert json.loads(leader.serai("cluster", "key-status", "-format=json").stdout)["Step"] == "none"
 
 
+@pytest.mark.parametrize("days", [40, -40])
+def test_a_wrong_leader_costs_the_journal_no_row(cluster, days):
+    leader, other = cluster.leader(), followers(cluster)[0]
+    for name, offset in (("before", 0), ("during", days * DAY), ("after", 0)):
+        set_clock(leader, offset)
+        eventually(lambda name=name: other.put(f"/v1/kv/dated/{days}/{name}", 1))
+    rows = [row for row in other.get("/v1/operator/journal") if row["Name"].startswith(f"dated/{days}/")]
+    times = [datetime.datetime.fromisoformat(row["Time"]) for row in rows]
+    assert [round((time - times[0]).total_seconds() / DAY) for time in times] == [0, days, 0]
+
+
 def test_a_leader_that_is_ahead_deletes_no_token(cluster):
     leader, (other, _) = cluster.leader(), followers(cluster)
     token = cluster.token('key_prefix "" { policy = "read" }', ExpirationTTL="1h")

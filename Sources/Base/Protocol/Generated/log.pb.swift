@@ -380,6 +380,12 @@ public nonisolated struct LogEnvelope: @unchecked Sendable {
   /// Clears the value of `command`. Subsequent reads from it will return its default value.
   public mutating func clearCommand() {_uniqueStorage()._command = nil}
 
+  /// the leader's wall clock, only for the journal; 0 = about wall_time_ns
+  public var timeOfDayNs: UInt64 {
+    get {_storage._timeOfDayNs}
+    set {_uniqueStorage()._timeOfDayNs = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1554,7 +1560,7 @@ nonisolated extension LogFailureKind: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension LogEnvelope: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Envelope"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{3}wall_time_ns\0\u{1}identity\0\u{3}origin_node\0\u{1}client\0\u{1}sequence\0\u{3}lowest_outstanding\0\u{3}decided_in_term\0\u{1}command\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{3}wall_time_ns\0\u{1}identity\0\u{3}origin_node\0\u{1}client\0\u{1}sequence\0\u{3}lowest_outstanding\0\u{3}decided_in_term\0\u{1}command\0\u{3}time_of_day_ns\0")
 
   fileprivate class _StorageClass {
     var _format: UInt32 = 0
@@ -1566,6 +1572,7 @@ nonisolated extension LogEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Message
     var _lowestOutstanding: UInt64 = 0
     var _decidedInTerm: UInt64 = 0
     var _command: LogCommand? = nil
+    var _timeOfDayNs: UInt64 = 0
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1585,6 +1592,7 @@ nonisolated extension LogEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Message
       _lowestOutstanding = source._lowestOutstanding
       _decidedInTerm = source._decidedInTerm
       _command = source._command
+      _timeOfDayNs = source._timeOfDayNs
     }
   }
 
@@ -1612,6 +1620,7 @@ nonisolated extension LogEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Message
         case 7: try { try decoder.decodeSingularUInt64Field(value: &_storage._lowestOutstanding) }()
         case 8: try { try decoder.decodeSingularUInt64Field(value: &_storage._decidedInTerm) }()
         case 9: try { try decoder.decodeSingularMessageField(value: &_storage._command) }()
+        case 10: try { try decoder.decodeSingularUInt64Field(value: &_storage._timeOfDayNs) }()
         default: break
         }
       }
@@ -1651,6 +1660,9 @@ nonisolated extension LogEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Message
       try { if let v = _storage._command {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
       } }()
+      if _storage._timeOfDayNs != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._timeOfDayNs, fieldNumber: 10)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1669,6 +1681,7 @@ nonisolated extension LogEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Message
         if _storage._lowestOutstanding != rhs_storage._lowestOutstanding {return false}
         if _storage._decidedInTerm != rhs_storage._decidedInTerm {return false}
         if _storage._command != rhs_storage._command {return false}
+        if _storage._timeOfDayNs != rhs_storage._timeOfDayNs {return false}
         return true
       }
       if !storagesAreEqual {return false}

@@ -36,15 +36,18 @@ public struct KeyChange: Sendable {
 /// The changes of one entry of the log.
 public struct LoggedChanges: Sendable {
     public var index: LogIndex
-    /// The leader's time in nanoseconds since 1970.
+    /// The log's time in nanoseconds since 1970. It decides how long rows are kept.
     public var wallTime: UInt64
+    /// The leader's wall clock. Zero if `wallTime` stands for it.
+    public var timeOfDay: UInt64
     /// A token's accessor or a node's name; "" if unknown.
     public var by: String
     public var changes: [Change]
 
-    public init(index: LogIndex, wallTime: UInt64, by: String, changes: [Change]) {
+    public init(index: LogIndex, wallTime: UInt64, timeOfDay: UInt64 = 0, by: String, changes: [Change]) {
         self.index = index
         self.wallTime = wallTime
+        self.timeOfDay = timeOfDay
         self.by = by
         self.changes = changes
     }

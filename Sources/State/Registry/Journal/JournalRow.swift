@@ -24,8 +24,11 @@ public struct JournalRow: Sendable, Equatable {
     /// The id increases by one with each row. It is the same on every server.
     public var id: UInt64
     public var index: LogIndex
-    /// The leader's time in nanoseconds since 1970.
+    /// The log's time in nanoseconds since 1970. It decides how long rows are kept.
     public var wallTime: UInt64
+    /// The leader's wall clock. Zero if `wallTime` stands for it.
+    public var timeOfDay: UInt64 = 0
+    public var shownTime: UInt64 { self.timeOfDay == 0 ? self.wallTime : self.timeOfDay }
     /// A token's accessor or a node's name; "" if unknown.
     public var by: String
     public var kind: Kind
