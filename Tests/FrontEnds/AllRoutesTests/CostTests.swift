@@ -118,9 +118,10 @@ import Units
                 #expect(try await world.send(row, as: greedy, to: port).hasPrefix("HTTP/1.1 429"), "\(row.target)")
                 #expect(try await world.send(row, as: world.management, to: port).hasPrefix("HTTP/1.1 200"))
             }
-            // A client would repeat a write after a 429.
+            // A client would repeat a write after a 429, so it must have changed nothing.
             let write = AccessRow("PUT /v1/txn", "", nil, "[\(get),\(set)]")
-            #expect(try await world.send(write, as: greedy, to: port).hasPrefix("HTTP/1.1 500"))
+            #expect(try await world.send(write, as: greedy, to: port).hasPrefix("HTTP/1.1 429"))
+            #expect(try await world.send(reads[0], as: world.management, to: port).hasPrefix("HTTP/1.1 200"))
         }
     }
 

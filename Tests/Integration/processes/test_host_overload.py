@@ -45,19 +45,22 @@ def processor_seconds(node):
 @pytest.mark.parametrize("role", ["server", "agent"])
 def test_a_caller_that_reads_nothing_is_refused_and_named(cluster, role):
     cluster.expect(REFUSING)
-    node = cluster.agent() if role == "agent" else cluster.any_server()
+    # The server holds a response of this size, also for the client of an agent.
+    node = cluster.any_server()
+    asked = cluster.agent() if role == "agent" else node
     greedy, quiet = (cluster.token('key_prefix "app/" { policy = "read" }') for _ in range(2))
     for number in range(20):
         node.put(f"/v1/kv/app/{number}", b"x" * 500_000)
-    node.get("/v1/kv/app/0", token=greedy)
+    asked.get("/v1/kv/app/0", token=greedy)
     with contextlib.ExitStack() as stack:
         heads = []
         for _ in range(23):
-            response = stack.enter_context(http.client.HTTPResponse(send(stack, node, "/v1/kv/app/?recurse", greedy)))
+            response = stack.enter_context(http.client.HTTPResponse(send(stack, asked, "/v1/kv/app/?recurse", greedy)))
             response.begin()
             heads.append((response.status, response.headers["Retry-After"]))
         assert heads == [(200, None)] * 20 + [(429, "1")] * 3
-        assert len(node.get("/v1/kv/app/?recurse", token=quiet)) == 20
+        assert gauge(cluster.agent(), "serai.http.response_bytes") < 21 << 20
+        assert len(asked.get("/v1/kv/app/?recurse", token=quiet)) == 20
         shown = node.serai(*PAGE.block("serai top").code.split()[1:]).stdout
         assert "unread responses" in next(line for line in shown.splitlines() if greedy.accessor in line)
         assert greedy.secret not in shown
@@ -66,7 +69,7 @@ def test_a_caller_that_reads_nothing_is_refused_and_named(cluster, role):
         assert [row["Name"] for row in hidden["Tokens"] + hidden["Routes"]] == ["(hidden)", "GET /v1/kv/*"]
 
         def findings(token=None):
-            assert node.ask("/v1/kv/app/?recurse", token=greedy).status == 429
+            assert asked.ask("/v1/kv/app/?recurse", token=greedy).status == 429
             found = node.get("/v1/operator/doctor", token=token)["Findings"]
             return json.dumps([finding for finding in found if finding["Code"] == "caller-slowed"])
 
@@ -74,7 +77,7 @@ def test_a_caller_that_reads_nothing_is_refused_and_named(cluster, role):
         assert greedy.accessor not in findings(small)
         reader = cluster.token(f'agent "{node.name}" {{ policy = "read" }}\nacl = "read"')
         finding = doctor.finds(node, "caller-slowed", node)
-        assert node.ask("/v1/kv/app/?recurse", token=greedy).status == 429
+        assert asked.ask("/v1/kv/app/?recurse", token=greedy).status == 429
         assert greedy.accessor in advice.follow(cluster, node, finding, {"operator.token": reader.secret})
     eventually(lambda: gauge(node, "serai.http.response_bytes") == 0, what="the responses are freed")
 
