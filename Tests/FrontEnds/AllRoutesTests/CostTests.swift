@@ -118,10 +118,12 @@ import Units
                 #expect(try await world.send(row, as: greedy, to: port).hasPrefix("HTTP/1.1 429"), "\(row.target)")
                 #expect(try await world.send(row, as: world.management, to: port).hasPrefix("HTTP/1.1 200"))
             }
-            // A client would repeat a write after a 429, so it must have changed nothing.
+            // A client would repeat a write after a 429, so it must have changed nothing. A client agent learns the size
+            // only after the write.
+            let isServer = world.access.fixture.api === world.access.fixture.server
             let write = AccessRow("PUT /v1/txn", "", nil, "[\(get),\(set)]")
-            #expect(try await world.send(write, as: greedy, to: port).hasPrefix("HTTP/1.1 429"))
-            #expect(try await world.send(reads[0], as: world.management, to: port).hasPrefix("HTTP/1.1 200"))
+            #expect(try await world.send(write, as: greedy, to: port).hasPrefix("HTTP/1.1 \(isServer ? 429 : 500)"))
+            #expect(await world.access.ask("GET", "kv/web", as: world.management).status == (isServer ? 200 : 404))
         }
     }
 
