@@ -146,9 +146,9 @@ enum KVHandlers {
         var put: LogKVPut = try self.put(api, request)
         let target: WrittenKey = try await WrittenKey(put, api, request)
         put.key = .init(target.name.bytes)
-        if put.mode == .putAcquire, let clean = target.afterRemoval {
+        if put.mode == .putAcquire, let other = target.afterRemoval ?? target.rival {
             if let isHeld = try await target.acquire(put, api, request) { return .bool(request, isHeld) }
-            put.key = .init(clean.bytes)
+            put.key = .init(other.bytes)
         }
         let result: LogResult = try await api.propose(.with { $0.kvPut = put }, request)
         return self.put(try api.server, request, ByteKey(Array(put.key)), result)

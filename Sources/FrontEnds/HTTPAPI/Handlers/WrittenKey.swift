@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import FoundationEssentials
 import Protocol
 import Registry
 import SwiftProtobuf
@@ -10,16 +11,24 @@ struct WrittenKey {
     private(set) var name: ByteKey
     /// The other key that the same path leads to as soon as `name` is deleted.
     private(set) var afterRemoval: ByteKey?
+    /// The other name under which a request with the same path may create the key at this moment.
+    private(set) var rival: ByteKey?
 
     init(_ put: LogKVPut, _ api: HTTPAPI, _ request: APIRequest) async throws(APIError) {
         self.name = ByteKey(Array(request.rest))
         guard let spelling = Self.spelling(api, request), !spelling.isOfOlderLockCommand(put) else { return }
         guard Self.mayWrite(spelling.written, request) else {
-            if spelling.policy == .clean || !spelling.leavesFolder { self.name = spelling.clean }
+            if spelling.policy == .clean || !spelling.leavesDirectory { self.name = spelling.clean }
             return
         }
         let registry: Registry = try await api.view(.default).registry
-        guard spelling.reachesCleanKey(put, in: registry) else { return }
+        let isClean: Bool = spelling.reachesCleanKey(put, in: registry)
+        if spelling.policy == .auto, spelling.kind == .leadingSlash,
+            [spelling.written, spelling.clean].allSatisfy({ registry.modifyIndex(ofKey: $0) == nil })
+        {
+            self.rival = isClean ? spelling.written : spelling.clean
+        }
+        guard isClean else { return }
         if registry.modifyIndex(ofKey: spelling.written) == nil {
             self.name = spelling.clean
         } else {
@@ -49,16 +58,18 @@ struct WrittenKey {
         request.caller.permits(.init(.write, .key, .named(key)))
     }
 
-    /// Locks `name` only while it exists. Otherwise two sessions could hold the lock, one under each name.
+    /// Locks `name` only while it exists, or while `rival` does not. Otherwise two sessions could hold the lock, one under
+    /// each name.
     /// - Returns: nil if the key is gone.
     func acquire(_ put: LogKVPut, _ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> Bool? {
         var (existing, lock): (LogTxnOp, LogTxnOp) = (LogTxnOp(), LogTxnOp())
         (existing.kv.verb, existing.kv.key) = (.kvGet, put.key)
+        if let rival { (existing.kv.verb, existing.kv.key) = (.kvCheckNotExists, .init(rival.bytes)) }
         (lock.kv.verb, lock.kv.key, lock.kv.session) = (.kvLock, put.key, put.session)
         (lock.kv.value, lock.kv.flags) = (put.value, put.flags)
         let errors: [LogTxnError] = try await api.propose(.with { $0.txn.ops = [existing, lock] }, request).txn.errors
         guard let error = errors.first else { return true }
-        if error.opIndex == 0 { return nil }
+        if error.opIndex == 0 { return self.rival == nil ? nil : false }
         if try await api.view(.default).reading({ $0.session(put.session).value != nil }) { return false }
         throw APIError(500, error.what)
     }
@@ -67,9 +78,9 @@ struct WrittenKey {
 extension KeySpelling {
     private static var semaphoreFlags: UInt64 { 0xe0f6_9a2b_aa41_4de0 }
     /// Bounds the lookups for one name.
-    private static var deepestFolder: Int { 32 }
+    private static var deepestDirectory: Int { 32 }
 
-    fileprivate var leavesFolder: Bool { self.parts.contains { $0.elementsEqual("..".utf8) } }
+    fileprivate var leavesDirectory: Bool { self.parts.contains { $0.elementsEqual("..".utf8) } }
 
     /// `lock ./jobs` and `lock -n 2 /` of 0.3.0 look for their keys under the written names. Later versions lock those, too.
     fileprivate func isOfOlderLockCommand(_ put: LogKVPut) -> Bool {
@@ -113,11 +124,11 @@ extension KeySpelling {
         return self.isInWrittenTree(registry)
     }
 
-    /// True if the nearest folder with other keys has them under the leading slash. Its list shows only those.
+    /// True if the nearest directory with other keys has them under the leading slash. Its list shows only those.
     private func isInWrittenTree(_ registry: Registry, isNew: Bool = false) -> Bool {
         let bytes: [UInt8] = Array(self.written.bytes)
         let ends: [Int] = bytes.indices.filter { bytes[$0] == Self.slash }
-        for end in ends.prefix(Self.deepestFolder).reversed() {
+        for end in ends.prefix(Self.deepestDirectory).reversed() {
             // All programs share the root, so its other keys say nothing about one that exists.
             if end == 0, !isNew { return false }
             let hasNeighbour: Bool = registry.hasKey(below: ByteKey(Array(bytes[...end]))) {

@@ -74,6 +74,17 @@ import Units
         #expect(await self.access.ask(method, target, named("web"), as: self.web).status == 403)
     }
 
+    @Test func twoCreatorsOfAKeyWithALeadingSlashDoNotBothGetItsLock() async {
+        var sessions: [String] = []
+        for _ in 0..<2 {
+            sessions.append(await self.put(("session/create", #"{"Node":"n1","NodeChecks":[]}"#), self.root).text("ID"))
+        }
+        self.cluster.holdWrites()
+        #expect(await self.put(("kv//app/k?exact&acquire=\(sessions[0])", ""), self.root).body == "true")
+        #expect(await self.put(("kv//app/k?acquire=\(sessions[1])", ""), self.root).body == "false")
+        #expect(await self.put(("kv//other/k?acquire=\(sessions[1])", ""), self.root).body == "true")
+    }
+
     @Test("A token may register and remove its row many times at once")
     func sameOwner() async {
         self.cluster.holdWrites()
