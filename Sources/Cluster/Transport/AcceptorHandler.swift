@@ -217,10 +217,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         let own = security.identity
         guard self.acceptsGeneration(of: hello, identity, context) else { return }
         if let refusal = Greeting.complaint(about: hello, certified: identity, own: own, security: security) {
-            // A node that is refused tries again each second.
-            let isNew: Bool = self.surroundings.logThrottle.isNew(refusal.text, of: "\(identity)")
-            self.turnAway(refusal.text, refusal.code, context, isRepeated: !isNew)
-            return
+            return self.turnAway(identity, refusal, context)
         }
         // If this node has connected to itself, the other end detects it by the node id in this greeting.
         self.write(hello: Greeting.hello(own, self.surroundings.local), context)
@@ -256,8 +253,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         guard let refusal = gate.complaint(about: peer, claim, own: self.surroundings.security.identity) else {
             return true
         }
-        let isNew: Bool = self.surroundings.logThrottle.isNew(refusal.text, of: peer.name)
-        self.turnAway(refusal.text, refusal.code, context, isRepeated: !isNew)
+        self.turnAway(peer, refusal, context)
         return false
     }
 
@@ -281,7 +277,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         guard case .ready(let peer) = self.phase, NIODeadline.now() >= self.acceptedUntil else { return !self.isClosed }
         self.acceptedUntil = self.liveness.nextCheck()
         if let refusal = self.surroundings.security.complaint(about: self.verified, peer) {
-            self.turnAway(refusal.text, refusal.code, context)
+            self.turnAway(peer.identity, refusal, context)
         } else if self.keepsGeneration(peer.identity, context),
             self.surroundings.security.hasChangedAuthority(since: self.verified)
         {
@@ -378,7 +374,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         let handler = self.surroundings.handler
         // A restore can give the id to another key at any moment, also one that a starting server applies again.
         if peer.role == .agent, let refusal = self.surroundings.security.complaint(aboutKeyOf: self.verified) {
-            return self.turnAway(refusal.text, refusal.code, context)
+            return self.turnAway(peer, refusal, context)
         }
         guard self.isAccepted(context), self.admit(call, context) else { return }
         if case .leaseKeep? = request.kind { self.carriesLease = true }
@@ -468,6 +464,12 @@ final class AcceptorHandler: ChannelInboundHandler {
 
     private func turnAway(_ reason: String, _ context: ChannelHandlerContext, isRepeated: Bool = false) {
         self.turnAway(reason, .other, context, isRepeated: isRepeated)
+    }
+
+    /// A node has several connections, and tries again each second. The log has its refusal once.
+    private func turnAway(_ peer: NodeIdentity, _ refusal: NodeRefusal, _ context: ChannelHandlerContext) {
+        let isNew: Bool = self.surroundings.logThrottle.isNew(refusal.text, of: "\(peer)")
+        self.turnAway(refusal.text, refusal.code, context, isRepeated: !isNew)
     }
 
     /// Tells the peer the reason and closes the connection. Later frames from the peer are ignored.
