@@ -1,6 +1,6 @@
 /// `/v1/agent/top`: what costs a node most at the moment. Each list begins with its costliest row.
 public struct TopAnswer: Codable, Sendable {
-    /// All amounts are per second.
+    /// `CPU`, `Requests`, `Bytes` and `Refused` are per second.
     public struct Row: Codable, Sendable {
         /// The accessor of a token, a node, an address, or a route.
         public var Name: String = ""
@@ -10,6 +10,10 @@ public struct TopAnswer: Codable, Sendable {
         public var Requests: Double = 0
         public var Bytes: Double = 0
         public var Refused: Double = 0
+        /// The requests that are not answered yet. A route has none.
+        public var Open: Int?
+        /// The bytes of large requests and of unread responses. A route has none.
+        public var Memory: Int?
         /// The limit that a caller has just met; "" for none.
         public var SlowedBy: String = ""
 

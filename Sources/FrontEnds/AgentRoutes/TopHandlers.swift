@@ -12,6 +12,11 @@ enum TopHandlers {
         let account: Account
         var usage = Usage()
         var limit: Account.Limit?
+        var open: Int = 0
+        var memory: Int = 0
+
+        /// A caller's whole share of requests or of memory weighs as much as one processor.
+        var cost: Double { self.usage.time + Double(self.open) / 16_384 + Double(self.memory) / Double(256 << 20) }
     }
 
     private static let hidden: String = "(hidden)"
@@ -23,7 +28,7 @@ enum TopHandlers {
         let (lanes, now): ([Lane], Instant) = (api.accounts.lanes, api.surroundings.now())
         var answer = TopAnswer(node: api.cluster.identity.nodeName)
         let seesTokens: Bool = request.caller.permits(.init(.read, .acl, .single))
-        let tokens: [(key: String, value: Sum)] = self.costliest(count, of: lanes, at: now) {
+        let tokens: [(key: String, value: Sum)] = self.costliest(count, of: lanes, at: now, holdingAt: api) {
             switch $0.account.credential {
             case .absent: "absent"
             case .unverified: "unverified"
@@ -38,30 +43,38 @@ enum TopHandlers {
                 ? (key, "their names need acl:read") : await sum.account.credential.names(by: api.callers)
             answer.Tokens.append(row)
         }
-        answer.Nodes = self.costliest(count, of: lanes, at: now) { lane in
+        answer.Nodes = self.costliest(count, of: lanes, at: now, holdingAt: api) { lane in
             let (node, address): (String, String) = (lane.account.node, lane.account.address)
             if node.isEmpty { return address.isEmpty ? "(local)" : address }
             return request.caller.permits(.read(.node, node)) ? node : self.hidden
         }.map { self.row($0.key, $0.value) }
-        answer.Routes = self.costliest(count, of: lanes, at: now, by: \.route).map {
-            self.row($0.key, Sum(account: $0.value.account, usage: $0.value.usage))
+        answer.Routes = self.costliest(count, of: lanes, at: now, holdingAt: nil, by: \.route).map {
+            var row: TopAnswer.Row = self.row($0.key, $0.value)
+            (row.SlowedBy, row.Open, row.Memory) = ("", nil, nil)
+            return row
         }
         return .json(request, encoding: answer)
     }
 
     private static func costliest(
-        _ count: Int, of lanes: [Lane], at now: Instant, by key: (Lane) -> String
+        _ count: Int, of lanes: [Lane], at now: Instant, holdingAt api: HTTPAPI?, by key: (Lane) -> String
     ) -> [(key: String, value: Sum)] {
         var sums: [String: Sum] = [:]
+        var counted: Set<ObjectIdentifier> = []
         for lane in lanes {
             let usage: Usage = lane.perSecond(at: now)
-            if usage.requests + usage.refusals < 0.05, usage.time < 0.0005 { continue }
+            var held: (requests: Int, bytes: Int) = (0, 0)
+            if let api, counted.insert(ObjectIdentifier(lane.account)).inserted {
+                held = api.holdings(of: lane.account)
+            }
+            if usage.requests + usage.refusals < 0.05, usage.time < 0.0005, held == (0, 0) { continue }
             var sum: Sum = sums[key(lane)] ?? Sum(account: lane.account)
             sum.usage.add(usage)
+            (sum.open, sum.memory) = (sum.open + held.requests, sum.memory + held.bytes)
             sum.limit = sum.limit ?? lane.account.slowedBy(at: now)
             sums[key(lane)] = sum
         }
-        return Array(sums.sorted { $0.value.usage.time > $1.value.usage.time }.prefix(count))
+        return Array(sums.sorted { $0.value.cost > $1.value.cost }.prefix(count))
     }
 
     private static func row(_ name: String, _ sum: Sum) -> TopAnswer.Row {
@@ -71,6 +84,7 @@ enum TopHandlers {
         row.Requests = (sum.usage.requests * 10).rounded() / 10
         row.Refused = (sum.usage.refusals * 10).rounded() / 10
         row.Bytes = sum.usage.bytes.rounded()
+        (row.Open, row.Memory) = (sum.open, sum.memory)
         return row
     }
 }

@@ -17,6 +17,8 @@ public enum APIClientError: Error, Sendable, Equatable, CustomStringConvertible 
             case .unanswered(let request, let reason): "Error querying agent: \(request): \(reason)"
             case .refused(let refusal, let failing):
                 (failing.map { "\($0): " } ?? "") + "Unexpected response code: \(refusal.status) (\(refusal.text))"
+                    + (refusal.status == 429 && refusal.text.isEmpty
+                        ? ": the agent's limits.rpc_rate is used up, try again later" : "")
             case .unreadable(let reason): "Error reading the agent's answer: \(reason)"
             }
         return Redaction.of(text)

@@ -39,10 +39,12 @@ public final class Accounts: Sendable {
         }
     }
 
-    /// Forgets the lanes that have been idle for half a minute, and that no waiting request refers to.
+    /// Forgets the lanes that have been idle for half a minute, and that no waiting request refers to. An owner of memory
+    /// keeps its lanes.
     public func removeUnused(at now: Instant) {
         self.entries.withLock { entries in
-            for owner in Array(entries.keys) {
+            for owner in Array(entries.keys) where Quota.requests.used(by: owner) + Quota.responses.used(by: owner) == 0
+            {
                 guard var entry = entries.removeValue(forKey: owner) else { continue }
                 for place in entry.lanes.indices.reversed() {
                     let usage: Usage = entry.lanes[place].lane.perSecond(at: now)

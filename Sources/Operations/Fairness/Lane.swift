@@ -46,17 +46,19 @@ public final class Lane: TaskExecutor {
     /// True if jobs wait for more than 10 s. Work that has not begun must then be refused.
     public var isOverdue: Bool { self.delay.load(ordering: .relaxed) > Nanoseconds.seconds(10).rawValue }
 
-    public func noteRequest(bytes: Int, at now: Instant) {
+    /// - Parameter count: 0 for a further part of a response.
+    public func noteRequest(bytes: Int, count: Double = 1, at now: Instant) {
         self.usage.withLock { usage in
             usage.age(to: now)
-            usage.requests += 1
+            usage.requests += count
             usage.bytes += Double(bytes)
-            usage.time += Self.timeOfRequest + Double(bytes) * Self.timeOfByte
+            usage.time += count * Self.timeOfRequest + Double(bytes) * Self.timeOfByte
         }
     }
 
-    public func noteRefusal(by limit: Account.Limit, at now: Instant) {
-        self.account.noteSlowed(by: limit, at: now)
+    /// - Parameter limit: nil if another node has refused.
+    public func noteRefusal(by limit: Account.Limit?, at now: Instant) {
+        if let limit { self.account.noteSlowed(by: limit, at: now) }
         self.usage.withLock { usage in
             usage.age(to: now)
             usage.refusals += 1

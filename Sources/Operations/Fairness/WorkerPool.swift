@@ -87,7 +87,10 @@ public final class WorkerPool: Sendable {
             let (job, since): (UnownedJob, Instant) = lane.queue.jobs.removeFirst()
             lane.backlog.store(lane.queue.jobs.count, ordering: .relaxed)
             lane.delay.store(now.since(since).rawValue, ordering: .relaxed)
-            if isHeavy, now.since(since) > .seconds(2) { lane.account.noteSlowed(by: .processor, at: now) }
+            // A limit that refuses requests says more than this delay.
+            if isHeavy, now.since(since) > .seconds(2), lane.account.slowedBy(at: now) ?? .processor == .processor {
+                lane.account.noteSlowed(by: .processor, at: now)
+            }
             lane.queue.isListed = false
             lane.queue.running += 1
             group.running += 1

@@ -1,6 +1,8 @@
 import APIModel
 import ClusterAPI
+import Fairness
 import Glibc
+import HTTPAPI
 import Raft
 import Replica
 import Units
@@ -125,6 +127,10 @@ extension AgentConfiguration {
             )
         }
         remarks += self.joinRemarks
+        if !self.server, self.http.rates.mode != .disabled {
+            remarks.append(
+                "limits.request_limits has no effect on a client agent: set it on the servers, or use limits.rpc_rate")
+        }
         if self.joinToken != nil { remarks.append("join_token: other users may see the token; use join_token_file") }
         return remarks
     }

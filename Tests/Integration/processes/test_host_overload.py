@@ -1,4 +1,4 @@
-# takes: 30 s
+# takes: 70 s
 """One greedy caller at a client agent: others go on, and the operator finds it."""
 
 import contextlib
@@ -7,13 +7,14 @@ import json
 import os
 import pathlib
 import socket
+import time
 import urllib.parse
 
 import advice
 import doctor
 import pages
 import pytest
-from harness import PRODUCTION, eventually
+from harness import PRODUCTION, eventually, run
 
 SETTING = PRODUCTION.sized(servers=1, agents=1)
 PAGE = pages.read("docs/guides/overload.md")
@@ -82,6 +83,33 @@ def test_a_caller_that_reads_nothing_is_refused_and_named(cluster, role):
     eventually(lambda: gauge(node, "serai.http.response_bytes") == 0, what="the responses are freed")
 
 
+def test_a_transfer_lasts_as_long_as_its_agent_and_shows_in_top(cluster):
+    server, agent = cluster.any_server(), cluster.agent()
+    token = cluster.token('key_prefix "slow/" { policy = "read" }')
+    for number in range(10):
+        server.put(f"/v1/kv/slow/{number}", b"x" * 500_000)
+
+    def row(node):
+        return next(one for one in node.get("/v1/agent/top")["Tokens"] if one["Name"] == token.accessor)
+
+    agent.get("/v1/kv/slow/0", token=token)
+    with contextlib.ExitStack() as stack:
+        slow, _ = (send(stack, agent, "/v1/kv/slow/?recurse", token) for _ in range(2))
+        for _ in range(5):
+            send(stack, agent, "/v1/kv/slow/none?index=999999", token)
+        # This outlasts the lease of a transfer, and the memory of its cost.
+        time.sleep(16)
+        assert row(server)["Open"] == 5 and row(server)["Memory"] > 13_000_000
+        # Bytes in the kernel would hide the progress of a slow client.
+        assert max(int(line.split()[2]) for line in run("ss", "-Htn", "sport = :8500").stdout.splitlines()) < 1 << 19
+        response = stack.enter_context(http.client.HTTPResponse(slow))
+        response.begin()
+        assert len(json.load(response)) == 10 and row(agent)["Bytes"] > 100_000
+        agent.kill()
+        eventually(lambda: gauge(server, "serai.http.response_bytes") == 0, what="the transfer ends", seconds=30)
+    agent.start()
+
+
 def test_costly_filters_hold_up_nobody_and_end_with_their_clients(cluster):
     server, agent = cluster.any_server(), cluster.agent()
     greedy = cluster.token('service "web" { policy = "read" }\nnode_prefix "" { policy = "read" }')
@@ -118,4 +146,7 @@ def test_rates_follow_a_reload_and_spare_session_renewals(cluster):
     assert statuses(server, {"request_limits": {"mode": "permissive", "write_rate": 0}}) == [200] * 4
     assert "consul_rpc_rate_limit_exceeded" in server.ask("/v1/agent/metrics?format=prometheus").text
     assert statuses(agent, {"rpc_rate": 0.001, "rpc_max_burst": 2}) == [200, 200, 429, 429]
+    assert "limits.rpc_rate" in agent.serai("kv", "get", "rated", check=False).stderr
+    statuses(agent, {"rpc_rate": 2, "rpc_max_burst": 2})
+    assert agent.serai("kv", "import", json.dumps([{"key": f"i/{n}"} for n in range(6)])).stdout.count("Imported") == 6
     assert statuses(agent, {}) == statuses(server, {}) == [200] * 4

@@ -52,7 +52,17 @@ extension HTTPAPI {
                 token: request.token, address: lane.account.address, node: lane.account.node, request.received.match,
                 isAccepted: true)
         }
+        if response.status == 429, case .forwarded = response.content { lane.noteRefusal(by: nil, at: now) }
         lane.noteRequest(bytes: request.received.size + response.body.readableBytes, at: now)
+    }
+
+    /// The requests that a caller has open at this node, and the bytes of its large requests and unread responses.
+    public func holdings(of account: Account) -> (requests: Int, bytes: Int) {
+        let owner: Owner = account.owner
+        return (
+            max(self.waits.used(by: owner), self.busyConnections.used(by: owner)),
+            self.settings.requestBytes.used(by: owner) + self.settings.responseBytes.used(by: owner)
+        )
     }
 
     /// The 429 for a caller that has used up its share.

@@ -15,6 +15,10 @@ extension HTTPAPI {
     /// - Parameter origin: the agent's node name from its certificate. Routes that concern only this process are then
     ///   refused. Nil for requests from within this process, whose header contains the node's name.
     public func respond(to peer: PeerHTTPRequest, origin: String? = nil) async -> PeerHTTPResponse {
+        if let origin, peer.method == HeldAnswers.keeping {
+            self.heldAnswers.keep(peer.target, for: origin)
+            return self.encode(fitting: APIResponse(status: 200, body: ByteBuffer()))
+        }
         if let origin, peer.method == HeldAnswers.method || peer.method == HeldAnswers.dropping {
             if peer.method == HeldAnswers.dropping { self.heldAnswers.drop(peer.target, for: origin) }
             let part: ByteBuffer? = await self.heldAnswers.nextPart(of: peer.target, for: origin)
@@ -125,14 +129,14 @@ extension HTTPAPI {
         }
         let response: APIResponse = self.reserving(response, of: request)
         if response.body.readableBytes > Self.unreservedBytes || response.status < 400 {
-            return self.hold(response, for: request.origin ?? "")
+            return self.hold(response, for: request)
         }
         return self.encode(fitting: response)
     }
 
-    private func hold(_ response: APIResponse, for agent: String) -> PeerHTTPResponse {
+    private func hold(_ response: APIResponse, for request: APIRequest) -> PeerHTTPResponse {
         let id: String = randomUUID(self.surroundings)
-        self.heldAnswers.hold(response, as: id, for: agent)
+        self.heldAnswers.hold(response, as: id, for: request.origin ?? "", isLeased: request.received.agent.takesParts)
         var notice: APIResponse = response
         (notice.status, notice.stream) = (413, nil)
         notice.body = ByteBuffer(

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Fairness
 import Logging
 import NIOCore
@@ -212,6 +213,7 @@ extension HTTPConnection {
             guard
                 let reservation = self.api.settings.responseBytes.reserve(bytes.readableBytes, for: lane.account.owner)
             else { return context.eventLoop.makeFailedFuture(self.api.refusal(of: lane, by: .responseBytes)) }
+            lane.noteRequest(bytes: bytes.readableBytes, count: 0, at: self.api.surroundings.now())
             let sent: EventLoopPromise<Void> = context.eventLoop.makePromise()
             self.send(pieces: bytes, reservation, context) { sent.completeWith($0) }
             return sent.futureResult

@@ -65,6 +65,7 @@ public final class HTTPListener: Sendable {
         defer { socket?.remove() }
         let channel = try await self.bind()
         socket?.remember()
+        await Self.limitUnsentBytes(of: channel)
         let isWanted = self.state.withLock { state in
             guard case .idle = state else { return false }
             state = .listening(channel)
@@ -108,10 +109,23 @@ public final class HTTPListener: Sendable {
         try await self.connections.ended(on: channel.eventLoop).get()
     }
 
+    /// A busy event loop looks at its listener rarely. With few at once, a new client would wait for seconds behind the connections
+    /// of another. The bound keeps those that `FileReserve` refuses within the reserve.
+    private static var acceptedAtOnce: UInt { UInt(min(max(FileReserve.limit / 100, 4), 128)) }
+
+    /// Otherwise the kernel takes megabytes of each unread response. No quota would count them, and a slow client would seem to
+    /// read nothing. Accepted sockets inherit the option.
+    private static func limitUnsentBytes(of listener: any Channel) async {
+        let lowWaterMark = NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT)
+        // A Unix socket refuses it, and has a small buffer anyway.
+        try? await listener.setOption(.tcpOption(lowWaterMark), value: 128 << 10).get()
+    }
+
     private func bind() async throws -> any Channel {
         let logger: Logger = self.pipeline.api.logger
         let bootstrap = ServerBootstrap(group: self.group)
             .serverChannelOption(.backlog, value: 1024)
+            .serverChannelOption(.maxMessagesPerRead, value: Self.acceptedAtOnce)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { FileReserve.clients.protect($0) { logger.warning("HTTP is \($0)") } }
             .childChannelOption(.allowRemoteHalfClosure, value: true)

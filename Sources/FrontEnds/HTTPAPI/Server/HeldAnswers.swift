@@ -13,37 +13,48 @@ final class HeldAnswers: Sendable {
         let agent: String
         var body: ByteBuffer
         /// It follows the body.
-        let stream: BodyStream?
+        var stream: BodyStream?
         /// The body's memory is freed as a whole.
-        let reservation: Quota.Reservation?
-        var askedAt: ContinuousClock.Instant = .now
+        var reservation: Quota.Reservation?
+        /// How long the agent may be silent.
+        let timeLimit: Duration
+        var expiry: ContinuousClock.Instant = .now + HeldAnswers.lease
     }
 
     /// The method of a request for the next part. No route has it, so no client can send it.
     static let method: String = "PART"
     /// The method by which an agent says that its client has gone.
     static let dropping: String = "DROP"
+    /// The method by which an agent says that its client still reads.
+    static let keeping: String = "KEEP"
 
     static let partSize: Int = 1 << 20
-    /// An agent gives its client a minute to read. An agent of an older version never asks.
-    private static let (firstTimeLimit, timeLimit): (Duration, Duration) = (.seconds(10), .seconds(80))
+    static let lease: Duration = .seconds(12)
+    /// An agent of an older version renews no lease, and gives its client a minute to read a part.
+    private static let timeWithoutLease: Duration = .seconds(80)
 
     private let held: Mutex<[String: Held]> = Mutex([:])
 
     /// The reservations of the responses bound this table.
-    func hold(_ response: APIResponse, as id: String, for agent: String) {
-        let answer = Held(agent: agent, body: response.body, stream: response.stream, reservation: response.reservation)
+    func hold(_ response: APIResponse, as id: String, for agent: String, isLeased: Bool) {
+        let answer = Held(
+            agent: agent, body: response.body, stream: response.stream, reservation: response.reservation,
+            timeLimit: isLeased ? Self.lease : Self.timeWithoutLease)
         self.held.withLock { $0[id] = answer }
-        Task { [first = answer.askedAt] in await self.expire(id, heldAt: first) }
+        Task { await self.expire(id) }
     }
 
-    private func expire(_ id: String, heldAt: ContinuousClock.Instant) async {
-        while let askedAt = self.held.withLock({ $0[id]?.askedAt }),
-            askedAt.duration(to: .now) < (askedAt == heldAt ? Self.firstTimeLimit : Self.timeLimit)
-        {
+    private func expire(_ id: String) async {
+        while let expiry = self.held.withLock({ $0[id]?.expiry }), .now < expiry {
             try? await Task.sleep(for: .seconds(1))
         }
         self.held.withLock { $0[id] = nil }
+    }
+
+    func keep(_ id: String, for agent: String) {
+        self.held.withLock { held in
+            if let answer = held[id], answer.agent == agent { held[id]?.expiry = .now + answer.timeLimit }
+        }
     }
 
     func drop(_ id: String, for agent: String) {
@@ -55,7 +66,7 @@ final class HeldAnswers: Sendable {
         let found: (part: ByteBuffer, stream: BodyStream?)? = self.held.withLock { held in
             guard var answer = held[id], answer.agent == agent else { return nil }
             let part: ByteBuffer? = answer.body.readSlice(length: min(answer.body.readableBytes, Self.partSize))
-            answer.askedAt = .now
+            answer.expiry = .now + answer.timeLimit
             held[id] = answer
             return (part ?? ByteBuffer(), answer.stream)
         }
@@ -67,7 +78,9 @@ final class HeldAnswers: Sendable {
                 if var piece = try await open.next() { part.writeBuffer(&piece) } else { stream = nil }
                 if stream == nil {
                     self.held.withLock {
-                        $0[id] = Held(agent: agent, body: ByteBuffer(), stream: nil, reservation: nil)
+                        $0[id]?.body = ByteBuffer()
+                        $0[id]?.stream = nil
+                        $0[id]?.reservation = nil
                     }
                 }
             }
@@ -86,29 +99,37 @@ final class HeldParts: Sendable {
     private let forwarder: any RequestForwarder
     private let timeout: Nanoseconds
     private let hasEnded: Atomic<Bool> = Atomic(false)
+    private let renewals: Task<Void, Never>
 
     init(of id: String, at forwarder: any RequestForwarder, timeout: Nanoseconds) {
         (self.id, self.forwarder, self.timeout) = (id, forwarder, timeout)
+        self.renewals = Task {
+            while (try? await Task.sleep(for: HeldAnswers.lease / 4)) != nil {
+                // If the lease ends, the request for the next part reports that.
+                _ = try? await forwarder.forward(Self.request(HeldAnswers.keeping, id), retry: .never, timeout: timeout)
+            }
+        }
     }
 
     deinit {
+        self.renewals.cancel()
         if self.hasEnded.load(ordering: .relaxed) { return }
-        Task { [forwarder, timeout, request = self.request(HeldAnswers.dropping)] in
+        Task { [forwarder, timeout, request = Self.request(HeldAnswers.dropping, self.id)] in
             _ = try? await forwarder.forward(request, retry: .never, timeout: timeout)
         }
     }
 
     func next() async throws -> ByteBuffer? {
         let answer: PeerHTTPResponse = try await self.forwarder.forward(
-            self.request(HeldAnswers.method), retry: .never, timeout: self.timeout)
+            Self.request(HeldAnswers.method, self.id), retry: .never, timeout: self.timeout)
         guard answer.status == 200 else { throw APIError(500, "the server no longer has the rest of the answer") }
         self.hasEnded.store(answer.body.isEmpty, ordering: .relaxed)
         return answer.body.isEmpty ? nil : answer.body.withUnsafeBytes { ByteBuffer(bytes: $0) }
     }
 
-    private func request(_ method: String) -> PeerHTTPRequest {
+    private static func request(_ method: String, _ id: String) -> PeerHTTPRequest {
         var request: PeerHTTPRequest = PeerHTTPRequest()
-        (request.method, request.target) = (method, self.id)
+        (request.method, request.target) = (method, id)
         return request
     }
 }

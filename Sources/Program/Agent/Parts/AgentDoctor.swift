@@ -58,7 +58,11 @@ struct AgentDoctor: Sendable {
             var who: String = accessor.isEmpty ? "a client with \(label)" : "token \(accessor)"
             if !account.address.isEmpty { who += " at \(account.address)" }
             if !account.node.isEmpty { who += " through \(account.node)" }
-            troubles.append(Trouble(.callerSlowed, account.node, "\(who) has used up its share of \(limit.rawValue)"))
+            let what: String =
+                limit == .rate
+                ? "is refused, because all callers together exceed limits.request_limits or limits.rpc_rate"
+                : "has used up its share of \(limit.rawValue)"
+            troubles.append(Trouble(.callerSlowed, account.node, "\(who) \(what)"))
         }
         return troubles
     }

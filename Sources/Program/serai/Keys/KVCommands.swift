@@ -270,11 +270,22 @@ struct KVImport: AsyncParsableCommand {
             guard let value = try? Base64.decodeLeniently(item.value ?? "") else {
                 throw CommandFailure("Error base 64 decoding value for key \(key)")
             }
-            _ = try await client.demand(
-                .PUT, KVPath.of(self.prefix.isEmpty ? "/" + key : key),
-                query: [("flags", "\(item.flags ?? 0)"), ("exact", nil)], body: value,
-                failing: "Error! Failed writing data for key \(key)")
+            try await Self.waitingForRoom {
+                try await client.send(
+                    .PUT, KVPath.of(self.prefix.isEmpty ? "/" + key : key),
+                    query: [("flags", "\(item.flags ?? 0)"), ("exact", nil)], body: value)
+            }.demandSuccess(failing: "Error! Failed writing data for key \(key)")
             Output.line("Imported: \(key)")
         }
+    }
+
+    /// Repeats a request for up to a minute while a limit refuses it. Otherwise no large import could pass a rate limit.
+    private static func waitingForRoom(_ send: () async throws -> AgentReply) async throws -> AgentReply {
+        var reply: AgentReply = try await send()
+        for _ in 0..<60 where [429, 503].contains(reply.status) && reply.headers["retry-after"] != nil {
+            try await Task.sleep(for: .seconds(1))
+            reply = try await send()
+        }
+        return reply
     }
 }
