@@ -118,7 +118,8 @@ class Flood:
         #: The most MiB that each node had.
         self.memory: dict[str, int] = dict.fromkeys(cluster.nodes, 0)
         words = [sys.executable, "-B", __file__, token, *(node.address for node in targets)]
-        self.process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        # Linux shares the processors among sessions. The other callers must not wait behind the threads of the flood.
+        self.process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True)
         threading.Thread(target=self.watch, args=(cluster,), daemon=True).start()
 
     def watch(self, cluster: Any) -> None:
