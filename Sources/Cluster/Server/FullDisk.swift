@@ -1,6 +1,10 @@
 import ClusterAPI
+import Diagnosis
+import Files
+import NIOPosix
 import Protocol
 import Raft
+import SwiftProtobuf
 import Synchronization
 import Units
 
@@ -55,20 +59,48 @@ extension Server {
     }
 
     private func askForFullDisks() async -> [FullDisk] {
-        let members = self.loop.published.withLock { $0.configuration.allMembers }
-        var full = self.fullFolder.map { [FullDisk(node: self.identity.nodeName, folder: $0)] } ?? []
-        await withTaskGroup(of: FullDisk?.self) { group in
+        let own: [FullDisk] = self.fullFolder.map { [FullDisk(node: self.identity.nodeName, folder: $0)] } ?? []
+        let others: [FullDisk] = await self.statusOfOthers(PeerStatus(), timeout: .milliseconds(500))
+            .filter { !$0.status.fullDisk.isEmpty }.map { FullDisk(node: $0.name, folder: $0.status.fullDisk) }
+        return (own + others).sorted { $0.node < $1.node }
+    }
+
+    /// Nil if the file system does not tell.
+    func freeBytes() async -> UInt64? {
+        let directory: String = ServerFiles.logDirectory(self.settings.dataDirectory)
+        return try? await NIOThreadPool.singleton.runIfActive { DiskSpace(of: directory)?.free }
+    }
+
+    /// A restore that fills the disks would stay in the logs, and block all writes. Silent and older servers don't count.
+    func demandRoom(toRestore bytes: Int) async throws(ClusterError) {
+        // The state is in the log, and then also in a snapshot.
+        let needed = UInt64(2 * bytes)
+        var disks: [(name: String, free: UInt64)] = await self.statusOfOthers(
+            .with { $0.wantsFreeBytes = true }, timeout: .seconds(2)
+        )
+        .filter(\.status.hasFreeBytes).map { ($0.name, $0.status.freeBytes) }
+        if let free = await self.freeBytes() { disks.append((self.identity.nodeName, free)) }
+        let small: [String] = disks.filter { $0.free < needed }.map { "\($0.name) has \(Words.size($0.free))" }.sorted()
+        if small.isEmpty { return }
+        throw .refused(
+            .failed,
+            "nothing was restored: each server needs \(Words.size(needed)) of free disk space, but \(Words.list(small)). "
+                + "Free space there, and try again")
+    }
+
+    private func statusOfOthers(_ question: PeerStatus, timeout: Nanoseconds) async -> [(
+        name: String, status: PeerStatusAnswer
+    )] {
+        let members: [Member] = self.loop.published.withLock { $0.configuration.allMembers }
+        return await withTaskGroup(of: (name: String, status: PeerStatusAnswer)?.self) { group in
             for member in members where member.id != self.nodeID {
                 group.addTask {
-                    var request = PeerRequest()
-                    request.status = PeerStatus()
-                    let answer = await self.call(request, of: member, timeout: .milliseconds(500))
-                    guard let folder = answer?.status.fullDisk, !folder.isEmpty else { return nil }
-                    return FullDisk(node: member.name, folder: folder)
+                    await self.call(.with { $0.status = question }, of: member, timeout: timeout).map {
+                        (member.name, $0.status)
+                    }
                 }
             }
-            for await case let disk? in group { full.append(disk) }
+            return await group.reduce(into: []) { if let answer = $1 { $0.append(answer) } }
         }
-        return full.sorted { $0.node < $1.node }
     }
 }

@@ -144,6 +144,7 @@ extension Server {
         var restored = try await self.encode(try await make())
         if restored.indexFloor > 0 { try await DocumentStore(self).prepareServers(for: Registry.copiesLevel) }
         _ = try await self.view(.consistent, timeout: .seconds(10))
+        try await self.demandRoom(toRestore: restored.pieces.reduce(0) { $0 + $1.count })
         self.noticeRestore()
         try await self.replicate(&restored)
         _ = try await self.view(.consistent, timeout: .seconds(10))

@@ -260,8 +260,9 @@ extension Server {
         return response
     }
 
-    func answerStatus() async -> PeerResponse {
+    func answerStatus(withFreeBytes: Bool) async -> PeerResponse {
         var response = PeerResponse()
+        if withFreeBytes, let free = await self.freeBytes() { response.status.freeBytes = free }
         response.status.leaderAddress = await self.leaderAddress()
         response.status.peers = await self.peerAddresses()
         if let coordinate = self.coordinate { response.status.coordinate = coordinate.message }

@@ -1628,6 +1628,8 @@ public nonisolated struct PeerStatus: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
+  public var wantsFreeBytes: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1660,11 +1662,22 @@ public nonisolated struct PeerStatusAnswer: Sendable {
   /// its clock; older versions send none
   public var wallTimeNs: UInt64 = 0
 
+  /// on the disk of its log, if a server has asked for it
+  public var freeBytes: UInt64 {
+    get {_freeBytes ?? 0}
+    set {_freeBytes = newValue}
+  }
+  /// Returns true if `freeBytes` has been explicitly set.
+  public var hasFreeBytes: Bool {self._freeBytes != nil}
+  /// Clears the value of `freeBytes`. Subsequent reads from it will return its default value.
+  public mutating func clearFreeBytes() {self._freeBytes = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _coordinate: PeerCoordinate? = nil
+  fileprivate var _freeBytes: UInt64? = nil
 }
 
 public nonisolated struct PeerNodeCatalogRequest: Sendable {
@@ -4968,18 +4981,29 @@ nonisolated extension PeerPeerProgress: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension PeerStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Status"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}wants_free_bytes\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    // Load everything into unknown fields
-    while try decoder.nextFieldNumber() != nil {}
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBoolField(value: &self.wantsFreeBytes) }()
+      default: break
+      }
+    }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.wantsFreeBytes != false {
+      try visitor.visitSingularBoolField(value: self.wantsFreeBytes, fieldNumber: 1)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: PeerStatus, rhs: PeerStatus) -> Bool {
+    if lhs.wantsFreeBytes != rhs.wantsFreeBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4987,7 +5011,7 @@ nonisolated extension PeerStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageI
 
 nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".StatusAnswer"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}leader_address\0\u{1}peers\0\u{1}leader\0\u{1}coordinate\0\u{3}full_disk\0\u{3}wall_time_ns\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}leader_address\0\u{1}peers\0\u{1}leader\0\u{1}coordinate\0\u{3}full_disk\0\u{3}wall_time_ns\0\u{3}free_bytes\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -5001,6 +5025,7 @@ nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 4: try { try decoder.decodeSingularMessageField(value: &self._coordinate) }()
       case 5: try { try decoder.decodeSingularStringField(value: &self.fullDisk) }()
       case 6: try { try decoder.decodeSingularUInt64Field(value: &self.wallTimeNs) }()
+      case 7: try { try decoder.decodeSingularUInt64Field(value: &self._freeBytes) }()
       default: break
       }
     }
@@ -5029,6 +5054,9 @@ nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._Me
     if self.wallTimeNs != 0 {
       try visitor.visitSingularUInt64Field(value: self.wallTimeNs, fieldNumber: 6)
     }
+    try { if let v = self._freeBytes {
+      try visitor.visitSingularUInt64Field(value: v, fieldNumber: 7)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -5039,6 +5067,7 @@ nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs._coordinate != rhs._coordinate {return false}
     if lhs.fullDisk != rhs.fullDisk {return false}
     if lhs.wallTimeNs != rhs.wallTimeNs {return false}
+    if lhs._freeBytes != rhs._freeBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -78,7 +78,8 @@ struct ServerPeerHandler: PeerHandler {
         case .http(let http): await self.answer(http, within: request.timeoutMs, from: peer)
         case .dns(let dns): await self.answer(dns, from: peer, token: request.token)
         case .leaseKeep(let keep): await self.server.keepLease(keep, from: peer)
-        case .status: await self.server.answerStatus()
+        case .status(let status):
+            await self.server.answerStatus(withFreeBytes: status.wantsFreeBytes && peer.role == .server)
         // Before its first leader, a server may not know yet that the node is shut out.
         case .signCertificate where self.server.currentView == nil: .failure(.unavailable, "this server has no leader")
         case .signCertificate(let request): self.server.renewCertificate(request, of: peer)
