@@ -28,12 +28,14 @@ public enum ServerRemoval {
 }
 
 extension ServerAPI {
-    /// Why the cluster would stop without these nodes. Nil if it would go on, or if no leader answers.
+    /// Why the cluster would stop without these nodes. Nil if it would go on.
     ///
     /// A server may have died a moment ago, so only responses after this call count. That takes one heartbeat, and 3 s for
     /// a refusal.
     public func obstacle(toRemoving ids: [NodeID]) async -> String? {
-        guard let first = await self.leaderStatus() else { return nil }
+        guard let first = await self.leaderStatus() else {
+            return "no leader has said which servers are healthy: try again"
+        }
         let began: Instant = SystemClock.now()
         var obstacle: String? = ServerRemoval.obstacle(to: ids, among: ServerHealth.all(first), silence: .zero)
         if first.progress.count == 1 { return obstacle }

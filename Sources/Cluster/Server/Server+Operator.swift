@@ -41,7 +41,7 @@ extension Server {
 
     public func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) {
         // A leader of an older version removes without this check.
-        if request.kind == .remove, !self.isLeader, let member = self.member(namedIn: request),
+        if request.kind == .remove, self.leader?.isSelf == false, let member = self.member(namedIn: request),
             let obstacle = await self.quorumLoss(without: member.id)
         {
             throw .refused(.failed, obstacle)
