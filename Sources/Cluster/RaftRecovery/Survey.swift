@@ -89,6 +89,15 @@ public struct Survey: Codable, Sendable {
 
     public init() {}
 
+    /// The leader, if a quorum of those that have answered follows it.
+    public var leaderWithQuorum: Survivor? {
+        self.servers.first { leader in
+            let following: [UInt64] = self.servers.filter { $0.leader == leader.id && $0.damage == nil }.map(\.id)
+            return leader.leader == leader.id
+                && leader.quorums.allSatisfy { 2 * $0.count(where: following.contains) > $0.count }
+        }
+    }
+
     /// Asks all addresses at the same time, for at most 3 s. The connections stay in the pool.
     public init(of addresses: [String], through pool: PeerPool) async {
         let answers = await withTaskGroup(of: Survey.self) { group in

@@ -79,6 +79,8 @@ public final class Server: Sendable {
         /// Runs at the stop, when the log is closed.
         var lastStep: (@Sendable () -> Void)?
         var returned: [Member] = []
+        /// True while the data directory has a list of lost writes.
+        var hasLostWrites: Bool = false
     }
 
     /// The threads that run once there is a log.

@@ -138,8 +138,8 @@ public enum TraceEvent: Sendable, Equatable {
     case quarantineLifted(at: LogIndex)
     /// A follower lacks entries that it has acknowledged to this leader, and is not in quarantine.
     case entriesLost(peer: NodeID, acknowledged: LogIndex)
-    /// The leader continues a committed entry with a lower term, so the two logs differ. Its append was ignored.
-    case contradicted(by: NodeID, committed: LogIndex)
+    /// The leader lacks at least these entries, which this server has committed. Its message was ignored.
+    case contradicted(by: NodeID, committed: ClosedRange<LogIndex>)
     case snapshotSendStarted(peer: NodeID, index: LogIndex)
     case snapshotInstalled(index: LogIndex)
     case ignored(String)

@@ -248,7 +248,9 @@ extension RaftNode {
         case .readIndexRequest(let context, let confirms):
             self.receiveReadIndexRequest(context: context, confirms: confirms, from: message.from)
         case .readIndexResponse(let context, let index, let refused):
-            self.receiveReadIndexResponse(context: context, index: index, refused: refused, at: now)
+            // A read index is an entry of its leader's term.
+            let isUnusable: Bool = refused || self.contradictsCommitted(index, term: message.term)
+            self.receiveReadIndexResponse(context: context, index: index, refused: isUnusable, at: now)
         }
     }
 

@@ -184,6 +184,7 @@ extension RaftNode {
             self.trace(.ignored("malformed append from \(peer)"))
             return
         }
+        if let index = self.firstContradiction(in: append) { return self.reportContradiction(at: index, by: peer) }
         var previous = append.previousIndex
         var entries = append.entries[...]
         // Committed entries equal the leader's. Skip them, because they may have been compacted.
@@ -191,10 +192,6 @@ extension RaftNode {
             let known = min(entries.count, self.commitIndex.distance(from: previous))
             entries = entries.dropFirst(known)
             previous = previous.advanced(by: known)
-            if let first = entries.first, let committed = self.log.term(at: previous), first.term < committed {
-                self.trace(.contradicted(by: peer, committed: previous))
-                return
-            }
         } else if previous == .zero || self.log.term(at: previous) == append.previousTerm {
             // The logs agree up to `previous` (§3.5).
         } else {

@@ -100,6 +100,9 @@ extension RaftNode {
 
     mutating func receiveSnapshotChunk(_ chunk: Message.SnapshotChunk, from peer: NodeID, at now: Instant) {
         self.heard(from: peer, at: now)
+        if self.contradictsCommitted(chunk.meta.index, term: chunk.meta.term) {
+            return self.reportContradiction(at: chunk.meta.index, by: peer)
+        }
         if chunk.meta.index <= self.commitIndex {
             self.answerSnapshot(chunk.meta.index, nextOffset: 0, installed: true, to: peer)
             return

@@ -54,6 +54,8 @@ public struct RaftNode: Sendable {
     var isFetchingToApply = false
     /// The last entry that was on the disk at the start.
     let lastRestored: LogIndex
+    /// The last entry that was known to be committed before the start. Only a leader's word lets this server apply it.
+    let restoredCommit: LogIndex
     /// The newest snapshot on this server's disk.
     var snapshot: SnapshotMeta?
     /// The snapshot that is being loaded. Appends wait until it is finished.
@@ -106,6 +108,7 @@ public struct RaftNode: Sendable {
         self.handedIndex = snapshotIndex
         self.durableIndex = restored.lastIndex
         self.lastRestored = restored.lastIndex
+        self.restoredCommit = restored.quarantinedUntil == nil ? min(restored.commitHint, restored.lastIndex) : .zero
         self.quarantinedUntil = restored.quarantinedUntil
         (self.committedAt, self.caughtUpAt) = (now, now)
         self.electionDeadline = now

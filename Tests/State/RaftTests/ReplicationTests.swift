@@ -64,11 +64,10 @@ import Units
         let stage = Self.follower([1, 1, 2, 2], term: 3)
         stage.receive(2, from: 1, term: 3, append(after: 5, term: 2, [], commit: 4))
         #expect(stage[2].commitIndex == LogIndex(4))
-        // These terms are impossible, as in a late message from another cluster. Committed entries are skipped without
-        // a comparison.
+        // These terms are of another past.
         let out = stage.receive(2, from: 1, term: 3, append(after: 2, term: 1, [3, 3, 3], commit: 4))
-        #expect(out.persists.first?.truncateFrom == LogIndex(5))
-        #expect(Self.terms(stage, 2) == [1, 1, 2, 3])
+        #expect(out == [.trace(.contradicted(by: NodeID(1), committed: LogIndex(3)...LogIndex(4)))])
+        #expect(Self.terms(stage, 2) == [1, 1, 2, 2])
     }
 
     @Test func aCompactedPreviousEntryIsNoConflict() {

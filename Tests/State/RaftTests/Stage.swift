@@ -13,6 +13,7 @@ final class Stage {
         var waiting: [PersistBatch] = []
         var received: (meta: SnapshotMeta, bytes: UInt64)?
         var quarantinedUntil: LogIndex?
+        var commitHint = LogIndex.zero
         /// The number of newest entries that `restored()` returns. Nil for all.
         var tailCount: Int?
         var lastIndex: LogIndex { self.entries.last?.index ?? self.firstIndex.previous }
@@ -32,6 +33,7 @@ final class Stage {
 
         func restored() -> RestoredState {
             var restored = RestoredState()
+            restored.commitHint = self.commitHint
             restored.hardState = self.hardState
             restored.snapshot = self.snapshot
             restored.firstIndex = self.firstIndex

@@ -24,6 +24,9 @@ struct RecoveryResponder: RepeatedJob {
         guard let (file, request) = taken else { return }
         var answer: OperatorAnswer? = .failed("the server has restarted, or has waited too long: try again")
         switch request {
+        case .look where self.server.loop.conflict.withLock { $0 != nil }:
+            answer = .failed(
+                "nothing was changed: this server's log differs from the leader's. Stop the server, and try again")
         case .look
         where self.server.generations.successor == nil && self.server.loop.published.withLock { $0.halted != nil }:
             answer = .failed("nothing was changed: " + TransportSecurity.adviceAfterNewKey(for: .server))

@@ -61,6 +61,8 @@ extension Server {
             FormerServerCaller(server: self),
             RecoveryResponder(server: self),
             LeaveFinisher(server: self),
+            ConflictHealer(server: self),
+            ReplacementFinder(server: self),
             RoundTripMeter(server: self),
             CoordinateWriter(server: self),
             OutputForwarder(server: self),

@@ -42,6 +42,7 @@ final class LogWatch: Sendable {
     func readSlice(of storage: LogStorage) {
         if self.pause == nil { return }
         // Without a leader, this may be the last server. Its cached pages and its files must stay as they are for a recovery.
+        // The scrub throws only after a fatal error, which has stopped this server already.
         let result: LogStorage.ScrubResult? =
             self.hasLeader() ? try? storage.scrub(entries: 128, maxBytes: 64 << 10) : nil
         if result?.finished == false { return }

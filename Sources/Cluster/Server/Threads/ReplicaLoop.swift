@@ -21,7 +21,6 @@ final class ReplicaLoop: Sendable {
     let published: Mutex<Published>
     let watches: WatchHub
     private let logger: Logger
-    private let warnings: LogThrottle = LogThrottle()
     private let running = Atomic(false)
     private let wakeIsDue = Atomic(false)
     /// Raft does not rely on a wake-up that an event loop of clients has scheduled.
@@ -30,6 +29,8 @@ final class ReplicaLoop: Sendable {
     /// The elections since the start in which this server was a candidate, and those that it won.
     let campaigns = Atomic<UInt64>(0)
     let victories = Atomic<UInt64>(0)
+    /// Set when the thread has halted for it.
+    let conflict: Mutex<LogConflict?> = Mutex(nil)
     /// The replica held this state when the thread ended.
     let lastState: Mutex<HeldState?> = Mutex(nil)
 
@@ -267,11 +268,9 @@ final class ReplicaLoop: Sendable {
             self.logger.warning(
                 "a server lacks entries that it has acknowledged, and gets them again: never start a server from a copy of its data directory",
                 metadata: ["server": "\(peer)", "acknowledged": "\(index)"])
-        case .contradicted(let leader, let index):
-            guard self.warnings.isNew("contradicted", of: "\(leader)") else { return }
-            self.logger.error(
-                "the leader's log differs from what this server has committed: one of the two logs is wrong. If only this server says so, stop it, move its data directory aside, and start it again. If most followers say so, stop the leader instead",
-                metadata: ["leader": "\(leader)", "index": "\(index)"])
+        case .contradicted(let leader, let entries):
+            self.conflict.withLock { $0 = $0 ?? LogConflict(leader: leader, entries: entries) }
+            self.halt("this server has committed entries that the leader lacks")
         case .snapshotInstalled(let index):
             self.logger.notice("snapshot installed", metadata: ["index": "\(index)"])
         case .snapshotSendStarted(let peer, let index):

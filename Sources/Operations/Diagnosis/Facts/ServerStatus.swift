@@ -40,6 +40,11 @@ public struct ServerStatus: Sendable, Equatable, Codable {
     public var damagedSnapshot: String?
     /// Damage to the log that only a restart heals.
     public var damagedLog: String?
+    /// True while it serves nothing, because the leader lacks entries that it has committed.
+    public var hasConflict: Bool?
+    /// True while its data directory has `lostWritesFile`.
+    public var hasLostWrites: Bool?
+    public static let lostWritesFile: String = "lost-writes.txt"
     /// The ids of the servers that lacked acknowledged entries in the last `memory`, as this one saw while it led.
     public var rolledBack: [String]?
     public var folder: String = ""

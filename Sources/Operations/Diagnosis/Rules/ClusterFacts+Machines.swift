@@ -5,7 +5,7 @@ extension ClusterFacts {
     var machineFindings: [Finding] {
         [
             self.fullDisks, self.failingDisks, self.quarantines, self.damagedLogs, self.damagedSnapshots,
-            self.repairedDisks, self.rolledBackDisks,
+            self.repairedDisks, self.rolledBackDisks, self.conflicts, self.lostWrites,
             self.starvation, self.slowDisks,
         ]
         .compactMap { $0 }
@@ -88,6 +88,28 @@ extension ClusterFacts {
                 + "from a copy, or whether the disk ignores syncs. With a second failure, that can lose acknowledged writes.",
             command: { _ in Words.showLog }
         ) { ids.contains($0.member.id) ? "it lacked entries that it had acknowledged" : nil }
+    }
+
+    private var conflicts: Finding? {
+        self.finding(
+            "writes-lost", .critical, "A server serves nothing, because the disk of another one was rolled back",
+            remedy: "Start all servers that are down. It joins again when the others have a quorum without it.",
+            command: { _ in Words.showLog }
+        ) { $0.standing?.hasConflict == true ? "the log has acknowledged writes that the leader lacks" : nil }
+    }
+
+    private var lostWrites: Finding? {
+        func showList(in directory: String) -> String {
+            let path: String = "\(directory)/\(ServerStatus.lostWritesFile)"
+            return Shell.line(
+                "sudo cat \(path: path) && sudo mv --backup=numbered \(path: path) \(path: path + ".read")")
+        }
+        return self.finding(
+            "writes-lost", .warning, "Acknowledged writes were lost, because the disk of a server was rolled back",
+            remedy:
+                "Repeat the writes that you still need, above all deletions of tokens. The command shows the list, and ends this warning.",
+            command: showList
+        ) { $0.standing?.hasLostWrites == true ? "which alone had them, a file lists them" : nil }
     }
 
     private var starvation: Finding? {

@@ -1,0 +1,71 @@
+import Raft
+import Testing
+import Units
+
+/// Server 1 commits with 2, while 3 is away. Then 2 and 3 go on without it, and 2 may have been rolled back.
+@Suite struct RollbackTests {
+    private func split(_ dice: inout Dice, isRolledBack: Bool) -> (stage: Stage, fork: LogIndex, committed: LogIndex) {
+        let stage = Stage()
+        stage.settings.appendEntriesMax = 1 + Int(dice.below(4))
+        for id: UInt64 in 1...3 { stage.start(id, Stage.Disk(Stage.voters([1, 2, 3]))) }
+        func write(_ id: UInt64, _ count: UInt64) {
+            for _ in 0..<count { stage.propose(id, "by \(id)") }
+            stage.beat(id)
+            stage.beat(id)
+        }
+        stage.elect(1)
+        write(1, dice.below(3))
+        let (image, fork) = (stage.disks[2], stage[1].lastIndex.next)
+        stage.isolated = [3]
+        write(1, 1 + dice.below(8))
+        let committed = stage[1].commitIndex
+        if dice.below(2) == 0 { stage.takeSnapshot(1, through: LogIndex(1 + dice.below(committed.rawValue))) }
+        stage.isolated = [1]
+        write(1, dice.below(3))
+        if dice.below(2) == 0 {
+            stage.disks[1]?.commitHint = committed
+            stage.restart(1)
+        }
+        if isRolledBack { stage.disks[2] = image }
+        for _ in 0...dice.below(2) {
+            stage.restart(2)
+            stage.elect(2)
+            write(2, dice.below(8))
+        }
+        if stage[2].appliedIndex <= committed, dice.below(2) == 0 { stage.takeSnapshot(2) }
+        stage.isolated = []
+        return (stage, fork, committed)
+    }
+
+    /// What server 1 does while it meets the leader again, with a read after each message.
+    private func meet(_ stage: Stage) -> [Directive] {
+        var done: [Directive] = []
+        for _ in 0..<40 {
+            stage.propose(2, "later")
+            stage.timeout(2)
+            for message in exchange(&stage.mail, with: []) {
+                let directives = stage.step(message.to.rawValue, .message(message))
+                if message.to == NodeID(1) { done += directives + stage.read(1) }
+            }
+        }
+        return done
+    }
+
+    @Test(arguments: [false, true]) func twoPastsAreNoticedAndNeverMixed(isRolledBack: Bool) {
+        for seed in UInt64(1)...300 {
+            var dice = Dice(seed: seed)
+            let (stage, fork, committed) = self.split(&dice, isRolledBack: isRolledBack)
+            let (before, done) = (stage.disks[1]?.entries, self.meet(stage))
+            let lost = done.traces.compactMap { if case .contradicted(_, let entries) = $0 { entries } else { nil } }
+            guard isRolledBack else {
+                #expect(lost.isEmpty && stage[1].commitIndex > committed && !done.readIndexes.isEmpty, "seed \(seed)")
+                continue
+            }
+            #expect(
+                !lost.isEmpty && lost.allSatisfy { $0.lowerBound >= fork && $0.upperBound == committed }, "seed \(seed)"
+            )
+            #expect(stage.disks[1]?.entries == before, "seed \(seed)")
+            #expect(done.readIndexes.allSatisfy { $0 > committed }, "seed \(seed)")
+        }
+    }
+}
