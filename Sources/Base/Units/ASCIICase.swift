@@ -11,8 +11,8 @@ public func lowered(_ byte: UInt8) -> UInt8 {
     byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte
 }
 
-/// Compares ASCII text without case.
+/// Compares ASCII text without case. The lengths come first, because many names of headers begin alike.
 @inlinable
-public func equalsIgnoringCase(_ left: some Sequence<UInt8>, _ right: some Sequence<UInt8>) -> Bool {
-    left.elementsEqual(right) { lowered($0) == lowered($1) }
+public func equalsIgnoringCase(_ left: some Collection<UInt8>, _ right: some Collection<UInt8>) -> Bool {
+    left.count == right.count && left.elementsEqual(right) { lowered($0) == lowered($1) }
 }
