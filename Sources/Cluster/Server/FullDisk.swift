@@ -65,7 +65,7 @@ extension Server {
         return (own + others).sorted { $0.node < $1.node }
     }
 
-    /// Nil if the file system does not tell.
+    /// Nil if the file system does not tell, or the process is ending.
     func freeBytes() async -> UInt64? {
         let directory: String = ServerFiles.logDirectory(self.settings.dataDirectory)
         return try? await NIOThreadPool.singleton.runIfActive { DiskSpace(of: directory)?.free }

@@ -37,7 +37,7 @@ import Units
         return (stage, fork, committed)
     }
 
-    /// What server 1 does while it meets the leader again, with a read after each message.
+    /// Server 1 meets the leader again, with a read after each message. Returns its directives.
     private func meet(_ stage: Stage) -> [Directive] {
         var done: [Directive] = []
         for _ in 0..<40 {

@@ -18,6 +18,7 @@ struct ConflictHealer: RepeatedJob {
     private let server: Server
     private var rounds: Int = 0
     private var hasLooked: Bool = false
+    private var hasWarned: Bool = false
 
     /// Other servers with the same conflict get time to notice it. Without a quorum after the last round, this server starts again
     /// with its log, because an election may need it.
@@ -48,9 +49,16 @@ struct ConflictHealer: RepeatedJob {
 
     /// Doctor reports the list until an operator has moved it away.
     private mutating func lookForList() async {
-        guard !exchange(&self.hasLooked, with: true) || self.server.life.withLock({ $0.hasLostWrites }) else { return }
-        let size: UInt64? = try? await self.server.files.run { [path = self.path] in try PosixFileSystem().size(path) }
-        self.server.life.withLock { $0.hasLostWrites = size != nil }
+        guard !self.hasLooked || self.server.life.withLock({ $0.hasLostWrites }) else { return }
+        do {
+            let size: UInt64? = try await self.server.files.run { [path = self.path] in try PosixFileSystem().size(path)
+            }
+            self.server.life.withLock { $0.hasLostWrites = size != nil }
+            self.hasLooked = true
+        } catch {
+            if exchange(&self.hasWarned, with: true) { return }
+            self.server.logger.warning("can't look for a list of lost writes", metadata: ["error": "\(error)"])
+        }
     }
 
     private func heal(_ conflict: LogConflict) async {

@@ -65,7 +65,7 @@ public final class HTTPListener: Sendable {
         defer { socket?.remove() }
         let channel = try await self.bind()
         socket?.remember()
-        await Self.limitUnsentBytes(of: channel)
+        if socket == nil { await self.limitUnsentBytes(of: channel) }
         let isWanted = self.state.withLock { state in
             guard case .idle = state else { return false }
             state = .listening(channel)
@@ -114,11 +114,13 @@ public final class HTTPListener: Sendable {
     private static var acceptedAtOnce: UInt { UInt(min(max(FileReserve.limit / 100, 4), 128)) }
 
     /// Otherwise the kernel takes megabytes of each unread response. No quota would count them, and a slow client would seem to
-    /// read nothing. Accepted sockets inherit the option.
-    private static func limitUnsentBytes(of listener: any Channel) async {
+    /// read nothing. Accepted sockets inherit the option. A Unix socket has a small buffer anyway.
+    private func limitUnsentBytes(of listener: any Channel) async {
         let lowWaterMark = NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT)
-        // A Unix socket refuses it, and has a small buffer anyway.
-        try? await listener.setOption(.tcpOption(lowWaterMark), value: 128 << 10).get()
+        do { try await listener.setOption(.tcpOption(lowWaterMark), value: 128 << 10).get() } catch {
+            self.pipeline.api.logger.warning(
+                "can't set TCP_NOTSENT_LOWAT: unread responses take more memory", metadata: ["error": "\(error)"])
+        }
     }
 
     private func bind() async throws -> any Channel {
