@@ -218,7 +218,7 @@ extension Server {
     }
 
     /// The size of the files in the data directory in bytes: the log, its journal and the newest snapshots.
-    public func storedBytes() async -> UInt64 {
+    public func storedBytes(onlyLog: Bool = false) async -> UInt64 {
         let directory = self.settings.dataDirectory
         let log = ServerFiles.logDirectory(directory)
         // This does not use the thread of the snapshots, because it may be writing one.
@@ -226,7 +226,7 @@ extension Server {
             (try? NIOThreadPool.singleton.runIfActive {
                 let files = PosixFileSystem()
                 var sum: UInt64 = 0
-                for folder in [directory, log, "\(log)/snapshots"] {
+                for folder in (onlyLog ? [] : [directory]) + [log, "\(log)/snapshots"] {
                     for name in (try? files.list(folder)) ?? [] {
                         sum += ((try? files.size("\(folder)/\(name)")) ?? nil) ?? 0
                     }

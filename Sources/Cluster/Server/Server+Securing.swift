@@ -65,7 +65,9 @@ extension Server {
     /// Like `secureFiles`, but also writes a snapshot, and makes sure that a recovery has room.
     /// - Returns: why that has failed.
     func secureState() async -> String? {
-        let (directory, needed): (String, UInt64) = (self.settings.dataDirectory, 3 * (await self.storedBytes()))
+        let (directory, needed): (String, UInt64) = (
+            self.settings.dataDirectory, 3 * (await self.storedBytes(onlyLog: true))
+        )
         if let free = try? await self.files.run({ DiskSpace(of: directory)?.free }), free < needed {
             return "the disk of \(directory) has \(Words.size(free)) free, and the recovery needs \(Words.size(needed))"
         }

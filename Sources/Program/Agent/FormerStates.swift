@@ -1,5 +1,6 @@
 import Backups
 import ClusterAPI
+import Glibc
 import NIOCore
 import NIOPosix
 import Registry
@@ -28,7 +29,7 @@ struct FormerStates: Sendable {
         do {
             let history: UInt64 = try await self.server.view(.default, timeout: .seconds(10)).registry.restoreIndex
             let path: String = "\(self.folder)/\(history)\(Self.ending)"
-            let bytes: UInt64 = await self.server.storedBytes()
+            let bytes: UInt64 = await self.server.storedBytes(onlyLog: true)
             try await Self.call { files in
                 try DiskRoom.demand(bytes, in: self.dataDirectory)
                 try files.createDirectory(self.folder)
@@ -64,8 +65,17 @@ struct FormerStates: Sendable {
             let paths: [String] = try files.list(self.folder).filter { $0.hasSuffix(Self.ending) }
                 .compactMap { UInt64($0.dropLast(Self.ending.count)) }.sorted()
                 .map { "\(self.folder)/\($0)\(Self.ending)" }
-            for path in paths.filter({ $0 != newest }).dropLast(Self.kept - 1) { try files.remove(path) }
+            // An operator may try several backups in a row. Only the state before the first has writes that no backup has.
+            let first: String? = paths.first(where: Self.isFromLastDay)
+            for path in paths.filter({ $0 != newest }).dropLast(Self.kept - 1) where path != first {
+                try files.remove(path)
+            }
         }
+    }
+
+    private static func isFromLastDay(_ path: String) -> Bool {
+        var facts = stat()
+        return stat(path, &facts) == 0 && facts.st_mtim.tv_sec + 86_400 > Int(SystemClock.wallTime() / 1_000_000_000)
     }
 
     private static func call<Value: Sendable>(_ body: @escaping @Sendable (PosixFileSystem) throws -> Value)

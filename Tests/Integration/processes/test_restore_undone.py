@@ -2,6 +2,7 @@
 """A restore keeps the state from before, and another restore brings that back."""
 
 import json
+import os
 import pathlib
 
 from harness import PRODUCTION
@@ -34,9 +35,11 @@ def test_the_oldest_state_can_be_restored(cluster, folder):
     assert server.get("/v1/kv/oldest?raw") == 1
 
 
-def test_only_three_states_stay_and_a_refused_backup_adds_none(cluster, folder):
+def test_three_states_and_the_first_of_a_day_stay_and_a_refused_backup_adds_none(cluster, folder):
     server = cluster.servers[0]
     server.serai("snapshot", "save", folder / "old.snap")
-    kept = [restore(server, folder / "old.snap")[1] for _ in range(4)]
+    for earlier in restore(server, folder / "old.snap")[1].parent.iterdir():
+        os.utime(earlier, (0, earlier.stat().st_mtime - 25 * 3600))
+    kept = [restore(server, folder / "old.snap")[1] for _ in range(5)]
     assert server.ask("/v1/snapshot", "PUT", (folder / "old.snap").read_bytes()[:-100]).status == 400
-    assert set(kept[0].parent.iterdir()) == set(kept[1:])
+    assert set(kept[0].parent.iterdir()) == {kept[0], *kept[2:]}

@@ -26,7 +26,7 @@ struct ServerBackups: BackupSource {
 
     func makeBackup() async throws -> TakenBackup {
         // The data directory holds one unpacked copy at a time. The server's own files are about that large at least.
-        let bytes = await self.server.storedBytes()
+        let bytes = await self.server.storedBytes(onlyLog: true)
         try await self.thread.run { try DiskRoom.demand(bytes, in: self.dataDirectory) }
         let backup = try await self.server.backup(stale: false, on: self.thread)
         let hash = backup.hash
