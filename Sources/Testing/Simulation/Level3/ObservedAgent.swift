@@ -28,6 +28,8 @@ final class ObservedAgent {
     private var knownSince: [Subject: UInt64] = [:]
     /// When the last question about each token was sent that a server has answered with its rights.
     private var learnt: [UInt64] = Array(repeating: 0, count: SimulatedTokens.count)
+    /// The last of these that the agent must have kept. It may drop an answer that a change has overtaken.
+    private var kept: [UInt64] = Array(repeating: 0, count: SimulatedTokens.count)
     /// Renewals of the lease confirm each answer up to this time.
     private var confirmed: [UInt64] = Array(repeating: 0, count: SimulatedTokens.count)
     private var troubledAt: UInt64 = 0
@@ -141,10 +143,11 @@ final class ObservedAgent {
             {
                 self.knownSince[subject] = now
             }
+            if !hasWaited, case .success = result { self.kept[token] = self.learnt[token] }
             self.judge(value, of: subject, from: floor, isSettled: wasSettled && self.isSettled && !hasWaited)
         }
         // The time on the disk is renewed only now and then.
-        let end: UInt64 = self.learnt[token] + AgentProcess.access.longestExtension.rawValue - 5 * Self.second
+        let end: UInt64 = self.kept[token] + AgentProcess.access.longestExtension.rawValue - 5 * Self.second
         if !isAnswered, self.fleet.now < end, self.knownSince[subject] ?? 0 > self.changedAt(token) {
             self.hasNoAnswer(about: subject)
         }
