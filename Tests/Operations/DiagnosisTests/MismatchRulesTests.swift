@@ -26,6 +26,22 @@ struct MismatchRulesTests {
         #expect(ward.report.findings.map(\.command) == [command])
     }
 
+    @Test func aServerWithAnOldKeyCanBringTheQuorumBack() {
+        var ward = Ward()
+        for server in ["s2", "s3"] { ward.kill(server) }
+        ward.loseLeader()
+        ward.cut("s1", "s3", CallFailure("not trusted", mismatch: .oldKey))
+        let command = "ssh 10.0.0.1 sudo serai cluster token -role server -key /data/cluster.key"
+        #expect(ward.report.findings.first?.command == command)
+    }
+
+    @Test func aServerThatCanCallNobodyBlamesNoFollower() {
+        var ward = Ward(agents: 0)
+        ward.asked = "s2"
+        for server in ["s1", "s3"] { ward.kill(server) }
+        #expect(ward.report.findings.map(\.code) == ["link-one-way"])
+    }
+
     @Test(arguments: [true, false])
     func aMajorityWithoutLogsNeedsARecovery(isReplaced: Bool) {
         var ward = Ward()

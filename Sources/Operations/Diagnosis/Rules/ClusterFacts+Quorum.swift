@@ -58,6 +58,9 @@ extension ClusterFacts {
             )
         } else if let recovery = self.adviceToRecover(naming: name) {
             advice = recovery
+        } else if let running = self.advice(forMismatchOf: silent.filter { $0.failure?.mismatch == .oldKey }) {
+            let names: [String] = silent.filter { $0.failure?.mismatch == .oldKey }.map(name)
+            advice = ("Begin with \(Words.list(names)). \(running.remedy)", running.command)
         } else if silent.isEmpty {
             advice = ("Mend these disks first.", Words.command(Words.showLog, on: unfit.map(\.host)))
         } else {
@@ -99,9 +102,17 @@ extension ClusterFacts {
             + (reasons.isEmpty ? "" : " (\(Words.examples(reasons)))")
     }
 
+    /// The only witness hears its leader, but can call no server. So the silence of the others says nothing about them.
+    private var callsNobody: Bool {
+        guard self.seen.answers.count == 1, let own = self.seen.answers.first, own.standing.leader != own.standing.id,
+            let links = own.examination?.links
+        else { return false }
+        return links.allSatisfy { $0.answered == 0 && $0.failure?.mismatch == nil }
+    }
+
     private var unreachableServers: Finding? {
         let silent: [Server] = self.servers.filter { !$0.isAlive }
-        guard let first = silent.first else { return nil }
+        guard let first = silent.first, !self.callsNobody else { return nil }
         let spare: Int = self.voters.count(where: \.isAlive) - (self.voters.count / 2 + 1)
         let isClosed: Bool = silent.allSatisfy { $0.failure?.isClosed == true }
         let advice: (remedy: String, command: String) =

@@ -44,12 +44,13 @@ extension ClusterFacts {
 
     /// The advice for servers that run, but whose certificates the others don't accept.
     func advice(forMismatchOf servers: [Server]) -> (remedy: String, command: String)? {
-        switch servers.first?.failure?.mismatch {
+        let keyHolder: Server? = self.leader ?? self.servers.first { $0.standing != nil }
+        return switch servers.first?.failure?.mismatch {
         case .oldKey:
             (
                 "It runs, but has missed a new key of the cluster. Make a join token, put it into its join_token_file, and "
                     + "restart it. Keep its data directory.",
-                Self.serverToken(on: self.leader?.host, in: self.leader?.standing?.folder ?? "/var/lib/serai")
+                Self.serverToken(on: keyHolder?.host, in: keyHolder?.standing?.folder ?? "/var/lib/serai")
             )
         case .dates, .distrust:
             (
@@ -78,7 +79,7 @@ extension ClusterFacts {
         return switch refusal {
         case .beforeRecovery:
             (
-                "its log is from before a recovery", "Run this here. The server then joins as a new one.",
+                "its log is from before a recovery or a restore", "Run this here. The server then joins as a new one.",
                 Words.rejoin(in: folder)
             )
         case .shutOut(let id):
