@@ -286,6 +286,7 @@ CODES = {
     "starve": "server-starved", "clock": "clock-skew", "disk-full": "disk-full", "slow-sync": "disk-slow",
     "damage": "disk-damaged", "majority-damage": "disk-damaged", "roll-back": "disk-rolled-back",
     "rolling-upgrade": "mixed-versions", "kill-sidecar": "proxy-unconfigured", "taken-port": "proxy-unconfigured",
+    "clone": "node-copied",
 }  # fmt: skip
 
 

@@ -5,6 +5,7 @@ import subprocess
 import time
 from typing import Any
 
+import copies
 import faults
 import overload
 
@@ -106,4 +107,5 @@ class ShutOut(faults.Membership):
 
 FAULTS: dict[str, type[faults.Fault]] = faults.FAULTS | {
     "recover": Recover, "rotate-key": RotateKey, "shut-out": ShutOut, "flood": overload.Overload,
+    "clone": copies.Clone,
 }  # fmt: skip

@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import Diagnosis
 import FoundationEssentials
 import Logging
 import NIOCore
@@ -34,6 +35,7 @@ public final class AgentLink: Sendable {
     let credentialNotices = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     let nodeID: NodeID
     let generations: GenerationGate
+    private let identities: IdentityGuard
     /// Each input answers a directive or reports the end of a connection, so there are few.
     let inputs: (stream: AsyncStream<Input>, continuation: AsyncStream<Input>.Continuation) =
         AsyncStream.makeStream(of: Input.self)
@@ -102,6 +104,7 @@ public final class AgentLink: Sendable {
         self.nodeID = files.nodeID
         self.generations = GenerationGate(newest: files.generation)
         self.generations.ignored = files.shutOut
+        self.identities = IdentityGuard(host: settings.advertiseAddress, advice: Self.findingAsCopy(settings).logLine)
         var candidates = ServerCandidates(given: settings.join.shuffled())
         candidates.learn(files.servers.shuffled())
         let core: LinkCore = LinkCore(
@@ -184,6 +187,14 @@ public final class AgentLink: Sendable {
         if isStopping { task.cancel() }
     }
 
+    public func observeCopies(_ observer: @escaping @Sendable () -> Void) { self.identities.observePings(observer) }
+
+    public var exclusion: Finding? { self.identities.refusal.map { _ in Self.findingAsCopy(self.settings) } }
+
+    private static func findingAsCopy(_ settings: AgentLinkSettings) -> Finding {
+        .copy(named: settings.nodeName, in: settings.dataDirectory, isServer: false)
+    }
+
     // MARK: - Certificate
 
     /// Nil until the cluster has admitted this agent.
@@ -199,7 +210,7 @@ public final class AgentLink: Sendable {
             let security = try TransportSecurity(credentials)
             let local = LocalPeer(
                 featureLevel: NodeProtocol.featureLevel, datacenter: self.settings.datacenter,
-                generations: self.generations)
+                generations: self.generations, identities: self.identities)
             let pool = try PeerPool(
                 security: security, local: local, group: self.settings.clusterLoops ?? self.group,
                 clientGroup: self.group, settings: self.settings.transport,

@@ -78,6 +78,8 @@ public protocol NodeAPI: Sendable {
     /// Calls `observer` each time that the cluster begins another history. Code that keeps an index or a copy of the cluster's
     /// state must then start anew. It must return quickly.
     func observeHistory(_ observer: @escaping @Sendable () -> Void)
+    /// Calls `observer` when a server is about to refuse a copy of this node, which may have changed its rows. It must return quickly.
+    func observeCopies(_ observer: @escaping @Sendable () -> Void)
 
     /// Sends the servers the outputs of this node's checks that changed without a change of status. This does not use
     /// the log. Throws `refused` if the servers don't accept them. Then the row must be written instead.
@@ -85,6 +87,8 @@ public protocol NodeAPI: Sendable {
 }
 
 extension NodeAPI {
+    public func observeCopies(_ observer: @escaping @Sendable () -> Void) {}
+
     public func readyView(of topic: ViewTopic) -> TopicView? { nil }
 }
 

@@ -61,7 +61,7 @@ extension Server {
     private func askForFullDisks() async -> [FullDisk] {
         let own: [FullDisk] = self.fullFolder.map { [FullDisk(node: self.identity.nodeName, folder: $0)] } ?? []
         let others: [FullDisk] = await self.statusOfOthers(PeerStatus(), timeout: .milliseconds(500))
-            .filter { !$0.status.fullDisk.isEmpty }.map { FullDisk(node: $0.name, folder: $0.status.fullDisk) }
+            .filter { !$0.status.fullDisk.isEmpty }.map { FullDisk(node: $0.member.name, folder: $0.status.fullDisk) }
         return (own + others).sorted { $0.node < $1.node }
     }
 
@@ -78,7 +78,7 @@ extension Server {
         var disks: [(name: String, free: UInt64)] = await self.statusOfOthers(
             .with { $0.wantsFreeBytes = true }, timeout: .seconds(2)
         )
-        .filter(\.status.hasFreeBytes).map { ($0.name, $0.status.freeBytes) }
+        .filter(\.status.hasFreeBytes).map { ($0.member.name, $0.status.freeBytes) }
         if let free = await self.freeBytes() { disks.append((self.identity.nodeName, free)) }
         let small: [String] = disks.filter { $0.free < needed }.map { "\($0.name) has \(Words.size($0.free))" }.sorted()
         if small.isEmpty { return }
@@ -88,15 +88,15 @@ extension Server {
                 + "Free space there, and try again")
     }
 
-    private func statusOfOthers(_ question: PeerStatus, timeout: Nanoseconds) async -> [(
-        name: String, status: PeerStatusAnswer
+    func statusOfOthers(_ question: PeerStatus, timeout: Nanoseconds) async -> [(
+        member: Member, status: PeerStatusAnswer
     )] {
         let members: [Member] = self.loop.published.withLock { $0.configuration.allMembers }
-        return await withTaskGroup(of: (name: String, status: PeerStatusAnswer)?.self) { group in
+        return await withTaskGroup(of: (member: Member, status: PeerStatusAnswer)?.self) { group in
             for member in members where member.id != self.nodeID {
                 group.addTask {
                     await self.call(.with { $0.status = question }, of: member, timeout: timeout).map {
-                        (member.name, $0.status)
+                        (member, $0.status)
                     }
                 }
             }

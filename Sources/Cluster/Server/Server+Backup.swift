@@ -150,18 +150,22 @@ extension Server {
         _ = try await self.view(.consistent, timeout: .seconds(10))
         self.noticeRestore()
         await self.agentService.nameHistory()
+        if let origin = restored.origin { try await self.succeed(origin) }
     }
 
     private struct EncodedState: Sendable {
         var pieces: [[UInt8]] = []
         var hash: [UInt8]
         var indexFloor: UInt64
+        var origin: BackupOrigin?
     }
 
     private func encode(_ made: (state: Registry, indexFloor: UInt64)) async throws(ClusterError) -> EncodedState {
         let encoded = try? await self.files.run {
             let state: Registry = made.state.withImportRecord
-            var encoded = EncodedState(hash: state.hashes.restorable, indexFloor: made.indexFloor)
+            var encoded = EncodedState(
+                hash: state.hashes.restorable, indexFloor: made.indexFloor,
+                origin: BackupOrigin(made.state, cluster: self.clusterID))
             state.encodeRows(.restorable, pieceBytes: Self.restorePieceBytes) { bytes in
                 for start in stride(from: 0, to: bytes.count, by: 2 * Self.restorePieceBytes) {
                     encoded.pieces.append(Array(bytes[start...].prefix(2 * Self.restorePieceBytes)))

@@ -45,6 +45,17 @@ extension Server {
         return standing
     }
 
+    public var exclusion: Finding? {
+        if self.identities.refusal != nil { return self.settings.findingAsCopy }
+        guard let successor = self.generations.successor, successor.isRestore else { return nil }
+        return Finding(
+            "node-refused", .critical, subjects: [self.identity.nodeName],
+            summary: "Other servers have replaced this one, because a backup was restored into them.",
+            remedy:
+                "Switch it off. Or run the command here, and it joins them as a new server. It then needs a name that none of them has.",
+            command: Words.rejoin(in: self.settings.dataDirectory))
+    }
+
     public var leaderInTerm: (name: String, term: UInt64)? {
         self.loop.published.withLock { published in published.leaderMember.map { ($0.name, published.term.rawValue) } }
     }

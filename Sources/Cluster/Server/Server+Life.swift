@@ -1,6 +1,7 @@
 import Admission
 import Certificates
 import ClusterAPI
+import Diagnosis
 import Journal
 import Leases
 import Logging
@@ -76,8 +77,10 @@ extension Server {
                 own: files.log.isEmpty ? nil : files.generations.own, newest: files.generations.newest,
                 follows: files.log.isEmpty,
                 historyBegan: { loop.published.withLock { $0.registry.historyBegan(ofCluster: cluster) } })
+            let identities = IdentityGuard(host: settings.advertiseAddress, advice: settings.findingAsCopy.logLine)
             let pool = try PeerPool(
-                security: security, local: Self.localPeer(settings, generations), group: settings.clusterLoops ?? group,
+                security: security, local: Self.localPeer(settings, generations, identities),
+                group: settings.clusterLoops ?? group,
                 clientGroup: group,
                 settings: settings.transport,
                 logger: logger,
@@ -92,16 +95,19 @@ extension Server {
                 })
             return Server(
                 files, settings: settings, security: security, pool: pool, peers: peers, generations: generations,
+                identities: identities,
                 loop: loop, logger: logger)
         } catch {
             throw .network("\(error)")
         }
     }
 
-    private static func localPeer(_ settings: ServerSettings, _ generations: GenerationGate) -> LocalPeer {
+    private static func localPeer(
+        _ settings: ServerSettings, _ generations: GenerationGate, _ identities: IdentityGuard
+    ) -> LocalPeer {
         LocalPeer(
             featureLevel: NodeProtocol.featureLevel, rpcAddress: settings.address, datacenter: settings.datacenter,
-            generations: generations)
+            generations: generations, identities: identities)
     }
 
     /// Starts the log, the RPC listener and the jobs. With an empty log, the server searches for others in the background, and
@@ -109,12 +115,14 @@ extension Server {
     public func start(with services: any ServerServices, group: any EventLoopGroup) async throws(StartError) {
         guard let log = self.life.withLock({ $0.log }) else { return }
         self.life.withLock { $0.callers = services.callers }
-        var search: [any ServerJob] = []
+        self.identities.use { await self.findOriginal($0) }
+        let formerAddress: String? = log.recovery.restored.newestConfiguration?.member(self.nodeID)?.address
+        var jobs: [any ServerJob] = [CopyWatcher(server: self, formerAddress: formerAddress)]
         if log.isEmpty {
             do throws(StorageError) {
                 let bootstrapper: Bootstrapper = try self.makeBootstrapper(log)
                 self.life.withLock { $0.bootstrapper = bootstrapper }
-                search = [ClusterSearch(server: self, log: log, bootstrapper: bootstrapper)]
+                jobs.append(ClusterSearch(server: self, log: log, bootstrapper: bootstrapper))
             } catch {
                 throw StartError(error, directory: self.settings.dataDirectory)
             }
@@ -125,7 +133,7 @@ extension Server {
         do throws(TransportError) {
             let listener = try await PeerListener.start(
                 address: self.settings.bindAddress, port: self.settings.serverPort, security: self.security,
-                local: Self.localPeer(self.settings, self.generations),
+                local: Self.localPeer(self.settings, self.generations, self.identities),
                 handler: ServerPeerHandler(server: self, services: services),
                 group: self.settings.clusterLoops ?? group, clientGroup: group,
                 settings: self.settings.transport, logger: self.logger)
@@ -133,7 +141,7 @@ extension Server {
         } catch {
             throw .network("\(error)")
         }
-        for job in self.jobs + search {
+        for job in self.jobs + jobs {
             self.keep(
                 Task {
                     var job: any ServerJob = job
@@ -305,6 +313,7 @@ extension Server {
         guard let life else { return }
         for task in life.tasks { task.cancel() }
         await life.listener?.shutdown()
+        self.identities.use(nil)
         for task in life.tasks { await task.value }
         await self.settings.search?.stop()
         let stopping = BlockingThread(name: "serai-stopping")

@@ -121,6 +121,7 @@ extension Server {
             response.nodeCatalog.node = catalog.node.message
             response.nodeCatalog.services = catalog.services.map(\.message)
             response.nodeCatalog.checks = registry.checks(onNode: request.node).value.map(\.message)
+            response.nodeCatalog.recentChecks = registry.recentChecks(of: catalog.node)
         }
         return response
     }
@@ -260,9 +261,16 @@ extension Server {
         return response
     }
 
-    func answerStatus(withFreeBytes: Bool) async -> PeerResponse {
+    func answer(_ status: PeerStatus) async -> PeerResponse {
         var response = PeerResponse()
-        if withFreeBytes, let free = await self.freeBytes() { response.status.freeBytes = free }
+        if status.hasOriginal {
+            if let host = await self.identities.original(of: status.original) { response.status.originalHost = host }
+            return response
+        }
+        if status.hashIndex > 0 {
+            response.status.stateHash = .init(self.stateHash(at: LogIndex(status.hashIndex)) ?? [])
+        }
+        if status.wantsFreeBytes, let free = await self.freeBytes() { response.status.freeBytes = free }
         response.status.leaderAddress = await self.leaderAddress()
         response.status.peers = await self.peerAddresses()
         if let coordinate = self.coordinate { response.status.coordinate = coordinate.message }

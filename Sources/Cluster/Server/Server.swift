@@ -29,6 +29,7 @@ public final class Server: Sendable {
     public let tokenSecrets: TokenSecrets
     let security: TransportSecurity
     let generations: GenerationGate
+    let identities: IdentityGuard
     let loop: ReplicaLoop
     let storageLoop: StorageLoop
     let snapshotLoop: SnapshotLoop
@@ -42,7 +43,8 @@ public final class Server: Sendable {
     public let viewCache: ViewCache = ViewCache()
     let outputStore = OutputStore(life: .random(in: 1 ... .max))
     let coordinates = CoordinateTracker(.process)
-    let logger: Logger
+    public let logger: Logger
+    let jobWarnings = LogThrottle()
     /// The thread for file access: certificates, the founding of a cluster, exported snapshots.
     let files = BlockingThread(name: "serai-files")
     public let writeTimes = WriteTimes()
@@ -79,6 +81,7 @@ public final class Server: Sendable {
         /// Runs at the stop, when the log is closed.
         var lastStep: (@Sendable () -> Void)?
         var returned: [Member] = []
+        var failedJobRounds: UInt64 = 0
         /// True while the data directory has a list of lost writes.
         var hasLostWrites: Bool = false
     }
@@ -93,7 +96,7 @@ public final class Server: Sendable {
 
     init(
         _ files: ServerFiles, settings: ServerSettings, security: TransportSecurity, pool: PeerPool,
-        peers: PeerDirectory, generations: GenerationGate,
+        peers: PeerDirectory, generations: GenerationGate, identities: IdentityGuard,
         loop: ReplicaLoop, logger: Logger
     ) {
         self.identity = LocalIdentity(
@@ -108,6 +111,7 @@ public final class Server: Sendable {
         self.tokenSecrets = TokenSecrets(sealer)
         self.security = security
         self.generations = generations
+        self.identities = identities
         self.loop = loop
         self.watches = loop.watches
         self.pool = pool

@@ -29,21 +29,24 @@ final class AcceptorHandler: ChannelInboundHandler {
     private enum Phase {
         case securing
         case greeting(NodeIdentity)
+        /// The peer waits for the response to its greeting.
+        case comparing
         case ready(RemotePeer)
         /// A new agent without a certificate, which may only request one.
         case joining
         case closed
     }
 
-    private let surroundings: Surroundings
+    let surroundings: Surroundings
     private let verified: VerifiedPeer
-    private let number: UInt64
-    private let liveness: Liveness
+    let number: UInt64
+    let liveness: Liveness
+    var pings = Pings()
     private var phase = Phase.securing
     private var reader: FrameReader
     private var raftBurst: [Raft.Message] = []
     private var replies: Replies?
-    private var context: ChannelHandlerContext?
+    private(set) var context: ChannelHandlerContext?
     private var deadline: Scheduled<Void>?
     private var acceptedUntil: NIODeadline = .distantPast
     private var isDraining = false
@@ -54,6 +57,8 @@ final class AcceptorHandler: ChannelInboundHandler {
     private var joinRequests = 0
     /// The generation of the peer, and the version of the gate that has last accepted it.
     private var accepted: (claim: GenerationGate.Claim, version: UInt64)?
+    /// This server's generation at the greeting. The peer hears of a later one in its next greeting.
+    private var greetedIn: Generation?
     private var logger: Logger
 
     init(_ surroundings: Surroundings, verified: VerifiedPeer, number: UInt64) {
@@ -158,7 +163,9 @@ final class AcceptorHandler: ChannelInboundHandler {
         // Break the reference cycle handler → replies → handler.
         self.replies = nil
         self.context = nil
+        for ping in self.pings.takeAll() { ping.succeed(false) }
         if case .ready(let peer) = phase {
+            self.surroundings.local.identities?.remove(self.number, of: peer.identity.nodeID)
             self.logger.debug("connection closed")
             self.surroundings.handler.peerDown(peer)
         }
@@ -200,6 +207,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         case (.securing, _): self.turnAway("data arrived before the end of the TLS handshake", context)
         case (.greeting(let identity), .message(let message)): self.greeted(message, identity, context)
         case (.greeting, .keepAlive): self.turnAway("the first frame must be a greeting", context)
+        case (.comparing, _): self.turnAway("data arrived before the end of the greeting", context)
         case (.joining, .message(let message)): self.asked(message, context)
         case (.joining, .keepAlive): break
         case (.ready, .keepAlive): self.echoKeepAlive(context)
@@ -216,11 +224,16 @@ final class AcceptorHandler: ChannelInboundHandler {
         let security = self.surroundings.security
         let own = security.identity
         guard self.acceptsGeneration(of: hello, identity, context) else { return }
-        if let refusal = Greeting.complaint(about: hello, certified: identity, own: own, security: security) {
+        if let refusal = self.ownRefusal
+            ?? Greeting.complaint(about: hello, certified: identity, own: own, security: security)
+        {
             return self.turnAway(identity, refusal, context)
         }
-        // If this node has connected to itself, the other end detects it by the node id in this greeting.
-        self.write(hello: Greeting.hello(own, self.surroundings.local), context)
+        self.phase = .comparing
+        self.acceptUnlessCopy(hello, identity, context)
+    }
+
+    func accept(_ hello: PeerHello, _ identity: NodeIdentity, _ context: ChannelHandlerContext) {
         let peer = Greeting.remote(hello, identity, connection: self.number)
         (self.phase, self.liveness.isOfAgent) = (.ready(peer), identity.role == .agent)
         self.reader.limit = self.surroundings.settings.frameBytes.rawValue
@@ -232,6 +245,8 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.logger.debug("peer accepted", metadata: ["address": "\(peer.rpcAddress)"])
         self.surroundings.handler.peerUp(peer)
         self.watch(context)
+        // If this node has connected to itself, the other end detects it by the node id in this greeting.
+        self.write(hello: Greeting.hello(self.surroundings.security.identity, self.surroundings.local), context)
     }
 
     private func acceptsGeneration(of hello: PeerHello, _ peer: NodeIdentity, _ context: ChannelHandlerContext) -> Bool
@@ -240,7 +255,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         var claim = gate.hear(hello, from: peer, self.surroundings.security)
         // The peer sends nothing before it has the answer, and with it this generation.
         if hello.followsGeneration { claim.generation = gate.own }
-        self.accepted = (claim, .max)
+        (self.accepted, self.greetedIn) = ((claim, .max), gate.own)
         return self.keepsGeneration(peer, context)
     }
 
@@ -276,10 +291,11 @@ final class AcceptorHandler: ChannelInboundHandler {
     private func isAccepted(_ context: ChannelHandlerContext) -> Bool {
         guard case .ready(let peer) = self.phase, NIODeadline.now() >= self.acceptedUntil else { return !self.isClosed }
         self.acceptedUntil = self.liveness.nextCheck()
-        if let refusal = self.surroundings.security.complaint(about: self.verified, peer) {
+        if let refusal = self.ownRefusal ?? self.surroundings.security.complaint(about: self.verified, peer) {
             self.turnAway(peer.identity, refusal, context)
         } else if self.keepsGeneration(peer.identity, context),
             self.surroundings.security.hasChangedAuthority(since: self.verified)
+                || self.surroundings.local.generations.own != self.greetedIn
         {
             self.askToReconnect(context)
         }
@@ -288,13 +304,9 @@ final class AcceptorHandler: ChannelInboundHandler {
 
     /// Only the connecting side can replace a connection without a gap. Older versions ignore the frame.
     private func askToReconnect(_ context: ChannelHandlerContext) {
-        var frame = PeerFrame()
-        frame.reconnect = PeerReconnect()
-        guard !self.hasAskedToReconnect, let bytes = frame.encoded() else { return }
-        self.hasAskedToReconnect = true
-        var buffer = context.channel.allocator.buffer(integer: UInt32(bytes.count))
-        buffer.writeBytes(bytes)
-        self.liveness.write(buffer, to: context)
+        if !exchange(&self.hasAskedToReconnect, with: true) {
+            self.liveness.write(.reconnect(PeerReconnect()), to: context)
+        }
     }
 
     private static let joinRequestsMax = 4
@@ -338,6 +350,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         case .cancel: self.replies?.cancel(frame.call)
         case .hello: self.turnAway("a second greeting arrived", context)
         case .reconnect: break
+        case .ping(let number): self.pings.take(number)?.succeed(true)
         case .response: self.turnAway("an answer arrived, but no request was sent", context)
         case nil:
             // The frame comes from a newer version. Ignore one-way frames, but answer calls.
@@ -467,7 +480,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     }
 
     /// A node has several connections, and tries again each second. The log has its refusal once.
-    private func turnAway(_ peer: NodeIdentity, _ refusal: NodeRefusal, _ context: ChannelHandlerContext) {
+    func turnAway(_ peer: NodeIdentity, _ refusal: NodeRefusal, _ context: ChannelHandlerContext) {
         let isNew: Bool = self.surroundings.logThrottle.isNew(refusal.text, of: "\(peer)")
         self.turnAway(refusal.text, refusal.code, context, isRepeated: !isNew)
     }

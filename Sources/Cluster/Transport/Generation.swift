@@ -5,11 +5,25 @@ import Raft
 import SwiftProtobuf
 import Units
 
-/// The servers that descend from one `raft recover`. A cluster that was never recovered has no generation.
+/// The servers that descend from one `raft recover`, or from a restore into new servers. Other clusters have no generation.
 ///
 /// A recovery keeps the cluster's key, so certificates can't tell the lost servers from the present ones. Generations can, and
 /// the latest one wins. That also decides between two survivors that were each recovered.
 public struct Generation: Sendable, Comparable, CustomStringConvertible {
+    /// A restore begins its generation while the new servers run.
+    public struct Restore: Sendable {
+        let heirs: [NodeID]
+        let base: Generation?
+        let agents: [NodeID]
+
+        /// - Parameters:
+        ///   - heirs: the new servers. Their logs go on, if they still have the generation `base`.
+        ///   - agents: some client agents of the backup.
+        public init(heirs: [NodeID], base: Generation?, agents: [NodeID]) {
+            (self.heirs, self.base, self.agents) = (heirs, base, agents)
+        }
+    }
+
     /// Signed by the survivor.
     let wire: PeerGeneration
     private let content: PeerGenerationContent
@@ -22,7 +36,7 @@ public struct Generation: Sendable, Comparable, CustomStringConvertible {
     ///   - time: nanoseconds since 1970. It must be later than that of each generation which the survivor knows.
     public init(
         signedWith credentials: NodeCredentials, address: String, time: UInt64, index: LogIndex, former: [Member],
-        invited: [NodeID]
+        invited: [NodeID], restore: Restore? = nil
     ) throws(CertificatesError) {
         let identity = credentials.identity
         var content = PeerGenerationContent()
@@ -32,6 +46,10 @@ public struct Generation: Sendable, Comparable, CustomStringConvertible {
         content.survivor = RaftWire.encode(Member(id: identity.nodeID, name: identity.name, address: address))
         content.former = former.prefix(Self.formerMax).map { RaftWire.encode($0) }
         content.invited = invited.prefix(Self.formerMax).map(\.rawValue)
+        if let restore {
+            (content.heirs, content.baseTimeNs) = (restore.heirs.map(\.rawValue), restore.base?.time ?? 0)
+            content.agents = restore.agents.map(\.rawValue)
+        }
         let bytes: [UInt8] = content.encoded() ?? []
         var wire = PeerGeneration()
         wire.content = .init(bytes)
@@ -62,14 +80,23 @@ public struct Generation: Sendable, Comparable, CustomStringConvertible {
     /// The index of the state with which it began.
     public var index: LogIndex { LogIndex(self.content.index) }
     public var survivor: Member { Self.member(self.content.survivor) }
-    /// The other servers from before this generation, those of the last recovery first.
-    public var former: [Member] { self.content.former.map(Self.member) }
+    /// The other servers from before a recovery, those of the last one first. Empty for a restore.
+    public var former: [Member] { self.isRestore ? [] : self.replaced }
+    /// Like `former`, but also the servers of a restored backup. A call would stop them, although the restore may be an exercise.
+    public var replaced: [Member] { self.content.former.map(Self.member) }
+    public var isRestore: Bool { !self.content.heirs.isEmpty }
+    public var agentsOfBackup: [NodeID] { self.content.agents.map { NodeID($0) } }
+
+    /// True if this server's log goes on in this generation.
+    func continues(_ generation: Generation?, of id: NodeID) -> Bool {
+        self.content.heirs.contains(id.rawValue) && self.content.baseTimeNs == generation?.time ?? 0
+    }
 
     /// True for a server that answered during the recovery. It joins again by itself.
     public func invites(_ id: NodeID) -> Bool { self.content.invited.contains(id.rawValue) }
 
     /// True if it names this server as one from before it. The survivor is one, too: its disk may be set back.
-    func replaces(_ id: NodeID) -> Bool {
+    public func replaces(_ id: NodeID) -> Bool {
         self.content.survivor.id == id.rawValue || self.content.former.contains { $0.id == id.rawValue }
     }
 
@@ -93,7 +120,8 @@ public struct Generation: Sendable, Comparable, CustomStringConvertible {
 
     public var description: String {
         let time = CivilTime(secondsSince1970: Int(self.time / 1_000_000_000))
-        return "the recovery on \(self.content.survivor.name) at \(time.dateText)T\(time.clockText)Z"
+        return
+            "the \(self.isRestore ? "restore" : "recovery") on \(self.content.survivor.name) at \(time.dateText)T\(time.clockText)Z"
     }
 
     /// Each generation is newer than none.

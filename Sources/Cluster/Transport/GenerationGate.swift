@@ -8,7 +8,7 @@ import Units
 /// node, and each refusal the newest one that its node knows.
 ///
 /// A node without a log *follows*: its generation is the newest that it has heard of. A server with a log keeps the generation of
-/// that log. If it hears of a newer one, it is *superseded*, and refuses everybody.
+/// that log. If it hears of a newer one, it is *superseded*, and refuses everybody. Only the heirs of a restore go on.
 public final class GenerationGate: Sendable {
     private struct State {
         var own: Generation?
@@ -108,16 +108,17 @@ public final class GenerationGate: Sendable {
             let survivor = try? NodeIdentity(
                 clusterID: own.clusterID, role: .server, name: heard.survivor.name, nodeID: heard.survivor.id)
             let isRevoked = [peer, survivor ?? peer].contains { security.refusal(of: $0, level: .max) != nil }
-            if !isRevoked, !self.ignored.contains(peer.nodeID) { self.learn(heard) }
+            if !isRevoked, !self.ignored.contains(peer.nodeID) { self.learn(heard, as: own.nodeID) }
         }
         return Claim(generation: heard, historyBegan: hello.historyBeganNs)
     }
 
-    private func learn(_ heard: Generation) {
+    /// - Parameter id: this node's.
+    public func learn(_ heard: Generation, as id: NodeID) {
         let observer = self.state.withLock { state -> (@Sendable () -> Void)? in
             guard heard.isNewer(than: state.newest) else { return nil }
+            if state.follows || state.own == state.newest && heard.continues(state.own, of: id) { state.own = heard }
             state.newest = heard
-            if state.follows { state.own = heard }
             return state.observer
         }
         self.changes.wrappingAdd(1, ordering: .releasing)
@@ -132,7 +133,9 @@ public final class GenerationGate: Sendable {
             return NodeRefusal(.other, "\(peer.name) names an unusable recovery")
         }
         if generation != newest { return NodeRefusal(.serverBeforeRecovery, Self.advice(for: own.name, newest)) }
-        if peer.role == .agent || claim.generation == newest { return nil }
+        if peer.role == .agent || claim.generation == newest || newest.continues(claim.generation, of: peer.nodeID) {
+            return nil
+        }
         // All servers were lost after the recovery, and new ones were started with the same key.
         if own.role == .agent, claim.generation == nil, claim.historyBegan > newest.time, !newest.replaces(peer.nodeID)
         {

@@ -16,6 +16,7 @@ enum Greeting {
         hello.role = identity.role.rawValue
         hello.rpcAddress = local.rpcAddress
         hello.datacenter = local.datacenter
+        if let identities = local.identities { hello.process = identities.process }
         return local.generations.greeting(hello)
     }
 
@@ -51,7 +52,8 @@ enum Greeting {
         if !hello.name.utf8.elementsEqual(peer.name.utf8) {
             return "name '\(hello.name.prefix(128))' does not match the certificate's '\(peer.name)'"
         }
-        if hello.rpcAddress.utf8.count > 300 || hello.datacenter.utf8.count > 128 {
+        if hello.rpcAddress.utf8.count > 300 || hello.datacenter.utf8.count > 128 || hello.process.host.utf8.count > 300
+        {
             return "rpc address or datacenter is too long"
         }
         return nil
@@ -60,6 +62,6 @@ enum Greeting {
     static func remote(_ hello: PeerHello, _ identity: NodeIdentity, connection: UInt64) -> RemotePeer {
         RemotePeer(
             identity: identity, featureLevel: hello.featureLevel, rpcAddress: hello.rpcAddress,
-            datacenter: hello.datacenter, connection: connection)
+            datacenter: hello.datacenter, connection: connection, namesProcess: hello.hasProcess)
     }
 }

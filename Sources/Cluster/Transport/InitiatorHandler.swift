@@ -31,6 +31,7 @@ final class InitiatorHandler: ChannelInboundHandler {
     private var context: ChannelHandlerContext?
     private var deadline: Scheduled<Void>?
     private var isDraining = false
+    private var unreadPings: Int = 0
     /// False until the channel is active. Until then, the code that opens the channel reports failures.
     private var wasActive = false
     /// Why the connection is about to end, if known.
@@ -181,6 +182,11 @@ final class InitiatorHandler: ChannelInboundHandler {
             self.fail(.thisNode(address: address), context)
             return
         }
+        // The listener finds out which of the two is the original. Until then, this address must not replace the known one.
+        if surroundings.local.identities?.knowsSenior(of: hello.process, as: identity.nodeID) == true {
+            return self.fail("another process is connected as \(identity)", context)
+        }
+        surroundings.local.identities?.noteAccepted()
         let peer = Greeting.remote(hello, identity, connection: ConnectionNumbers.next())
         self.deadline?.cancel()
         self.reader.limit = self.settings.frameBytes.rawValue
@@ -211,6 +217,7 @@ final class InitiatorHandler: ChannelInboundHandler {
             let surroundings = self.connection.surroundings
             if let peer = self.verified.identity {
                 surroundings.local.generations.hear(hello, from: peer, surroundings.security)
+                if refusal.code == .copy { self.giveUp(after: refusal, by: peer) }
             }
             self.fail(refusal.text, refusal.code, context)
             return
@@ -219,6 +226,7 @@ final class InitiatorHandler: ChannelInboundHandler {
         case (.greeting(let identity), .hello(let hello)): self.greeted(hello, identity, context)
         case (.ready, .response(let response)): self.connection.answered(message.call, response)
         case (.ready(let peer), .reconnect): self.connection.renew(peer)
+        case (.ready, .ping(let number)): self.answer(ping: number, context)
         // A one-way frame of a newer version.
         case (.ready, nil) where message.call == 0: break
         case (.closed, _): break
@@ -226,7 +234,26 @@ final class InitiatorHandler: ChannelInboundHandler {
         }
     }
 
+    /// A server that was removed or shut out still has a certificate. Its word must stop no node.
+    private func giveUp(after refusal: NodeRefusal, by peer: NodeIdentity) {
+        let surroundings: PeerConnection.Surroundings = self.connection.surroundings
+        guard peer.role == .server, surroundings.security.refusal(of: peer, level: .max) == nil,
+            !surroundings.local.generations.ignored.contains(peer.nodeID),
+            let identities = surroundings.local.identities,
+            identities.giveUp(after: refusal)
+        else { return }
+        surroundings.logger.error("\(identities.advice)", metadata: ["reason": "\(refusal.text)"])
+    }
+
     // MARK: Keeping alive
+
+    /// A peer that reads nothing gets a few responses at most.
+    private func answer(ping number: UInt64, _ context: ChannelHandlerContext) {
+        self.unreadPings = context.channel.isWritable ? 0 : self.unreadPings + 1
+        guard self.unreadPings < 64, self.connection.surroundings.local.identities?.refusal == nil else { return }
+        self.liveness.write(.ping(number), to: context)
+        self.connection.surroundings.local.identities?.notePing()
+    }
 
     private func watch(_ context: ChannelHandlerContext) {
         self.deadline = context.eventLoop.assumeIsolated().scheduleTask(deadline: self.liveness.nextCheck()) {
@@ -237,6 +264,7 @@ final class InitiatorHandler: ChannelInboundHandler {
             }
             if let refusal = self.connection.surroundings.security.complaint(about: self.verified, peer)
                 ?? self.generationComplaint(about: peer.identity)
+                ?? self.connection.surroundings.local.identities?.refusal
             {
                 self.fail(refusal.text, refusal.code.reversed, context)
                 return

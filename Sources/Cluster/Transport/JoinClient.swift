@@ -248,7 +248,7 @@ private final class JoinHandler: ChannelInboundHandler {
                 code == .unable
                     ? TransportError.unreachable(address: self.address, reason: hello.refusal, reached: .node)
                     : TransportError.refused(address: self.address, reason: hello.refusal, code: code))
-        case .hello, .raft, .request, .cancel, .reconnect, nil:
+        case .hello, .raft, .request, .cancel, .reconnect, .ping, nil:
             self.answer.fail(TransportError.unreachable(address: self.address, reason: "an unexpected frame arrived"))
         }
     }

@@ -21,6 +21,8 @@ public enum RefusalCode: UInt32, Sendable {
     case unable = 10
     /// The caller has no certificate, and its join token or JWT does not get it one. No server sends this.
     case notJoined = 11
+    /// Another process with the caller's id answers.
+    case copy = 12
 
     /// The same refusal from the view of the other side. The checks of both sides speak of their peer as the caller.
     var reversed: RefusalCode {
@@ -29,7 +31,7 @@ public enum RefusalCode: UInt32, Sendable {
         case .serverBeforeRecovery: .beforeRecovery
         case .oldKey: .serverOldKey
         case .serverOldKey: .oldKey
-        case .removed, .shutOut: .other
+        case .removed, .shutOut, .copy: .other
         case .other, .distrusted, .dates, .unable, .notJoined: self
         }
     }

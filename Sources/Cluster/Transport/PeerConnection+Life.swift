@@ -39,6 +39,10 @@ extension PeerConnection {
             return state.attempt
         }
         guard let attempt = begun else { return }
+        if let refusal = self.surroundings.local.identities?.refusal {
+            return self.attemptFailed(
+                attempt, nil, .refused(address: self.address, reason: refusal.text, code: refusal.code))
+        }
         let bootstrap = ClientBootstrap(group: self.eventLoop)
             .connectTimeout(self.surroundings.settings.connectTimeout.timeAmount)
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)

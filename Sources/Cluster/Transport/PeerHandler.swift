@@ -11,11 +11,14 @@ public struct LocalPeer: Sendable, Equatable {
     public var rpcAddress: String
     public var datacenter: String
     public var generations: GenerationGate
+    /// Nil for a command that borrows the certificate of a node.
+    public var identities: IdentityGuard?
 
     public init(
         featureLevel: UInt32, rpcAddress: String = "", datacenter: String = "",
-        generations: GenerationGate = GenerationGate()
+        generations: GenerationGate = GenerationGate(), identities: IdentityGuard? = nil
     ) {
+        self.identities = identities
         self.generations = generations
         self.featureLevel = featureLevel
         self.rpcAddress = rpcAddress
@@ -32,6 +35,8 @@ public struct RemotePeer: Sendable, Hashable {
     public let datacenter: String
     /// Identifies the connection within this process; never reused.
     public let connection: UInt64
+    /// False for versions up to 0.4.0, which also know no generation that a restore has begun.
+    public var namesProcess: Bool = false
 }
 
 /// Handles the messages that a listener receives. All methods except `handle` and `sign` run on an event loop and must

@@ -104,7 +104,7 @@ extension Report {
             picture.agentFindings, picture.troubleFindings, picture.meshFindings, picture.featureFindings,
             picture.versionFindings,
         ]
-        self.init(causes + others.flatMap { $0 })
+        self.init(seen.exclusion.map { [$0] } ?? causes + others.flatMap { $0 })
         self.unseen = picture.unseen
         self.notes = picture.notes
         self.servers = picture.servers.isEmpty ? seen.outcomes.count : picture.servers.count
@@ -116,7 +116,7 @@ extension Report {
     /// tell everybody. Nil if there is a leader, because then a server will be able to check the token.
     public init?(forStranger seen: Observations) {
         let picture: ClusterFacts = ClusterFacts(seen)
-        guard let finding = picture.publicFinding else { return nil }
+        guard let finding = seen.exclusion ?? picture.publicFinding else { return nil }
         self.init([finding])
         self.servers = picture.servers.isEmpty ? seen.outcomes.count : picture.servers.count
         self.unseen = [

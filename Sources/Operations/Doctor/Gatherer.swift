@@ -60,6 +60,7 @@ public struct Gatherer: DoctorAPI {
             for await (address, outcome) in group { seen.outcomes[address] = outcome }
         }
         seen.troubles = await troubles
+        seen.exclusion = self.node.exclusion
         return seen
     }
 

@@ -10,6 +10,8 @@ import Units
 public protocol ServerCalling: NodeAPI {
     /// The addresses of the servers, without this node's own.
     var otherServers: [String] { get }
+    /// Why this node knows that it is out of the cluster, as a copy or after a restore. Nil if it is not.
+    var exclusion: Finding? { get }
 
     func call(_ request: PeerRequest, at address: String, timeout: Nanoseconds) async throws(TransportError)
         -> PeerResponse
@@ -76,7 +78,7 @@ extension CallFailure {
             case .removed: .removed
             case .notJoined: .notJoined
             case .oldKey: .oldKey(role: caller.role.rawValue)
-            case .other, .serverBeforeRecovery, .serverOldKey, .distrusted, .dates, .unable: nil
+            case .other, .serverBeforeRecovery, .serverOldKey, .distrusted, .dates, .unable, .copy: nil
             }
     }
 

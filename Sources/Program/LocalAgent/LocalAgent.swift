@@ -71,6 +71,12 @@ public actor LocalAgent: LocalAgentAPI {
         }
         let wallTime = self.settings.wallClock()
         self.cluster.observeHistory { [weak self] in Task { [weak self] in await self?.startAnew() } }
+        self.cluster.observeCopies { [weak self] in
+            Task { [weak self] in
+                // The copy can write until all servers have answered.
+                if (try? await Task.sleep(for: .seconds(2))) != nil { await self?.startAnew() }
+            }
+        }
         try await self.call { $0.start(rows, token: $1, wallTime: wallTime, at: $2) }
     }
 

@@ -7,6 +7,8 @@ public struct CatalogNode: Sendable, Equatable {
     public var node: LogNode
     public var services: [LogService]
     public var checks: [LogCheck]
+    /// See `Registry.recentChecks`. Older servers name none.
+    public var recentChecks: Set<String> = []
     /// The next full sync waits for this many of its intervals. It is above 1 in a large cluster.
     public var intervalFactor: UInt64 = 1
 
@@ -23,6 +25,7 @@ extension CatalogNode {
         guard answer.found else { return nil }
         self.init(node: answer.node, services: answer.services, checks: answer.checks)
         self.intervalFactor = intervalFactor
+        self.recentChecks = Set(answer.recentChecks)
     }
 
     /// Nil if the registry has no such node.
@@ -31,6 +34,7 @@ extension CatalogNode {
         self.init(
             node: found.node.message, services: found.services.map(\.message),
             checks: registry.checks(onNode: name).value.map(\.message))
+        self.recentChecks = Set(registry.recentChecks(of: found.node))
     }
 }
 

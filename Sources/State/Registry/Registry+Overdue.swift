@@ -14,6 +14,11 @@ extension Registry {
         }
         return found
     }
+
+    /// The ids of the node's checks that are not older than its own row. An agent may remove those that it has forgotten.
+    public func recentChecks(of node: Node) -> [String] {
+        self.checks(onNode: node.name).value.filter { $0.modifyIndex >= node.modifyIndex }.map(\.id)
+    }
 }
 
 extension HealthCheck {

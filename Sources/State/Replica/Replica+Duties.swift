@@ -25,7 +25,6 @@ public struct LeaderDuties: Sendable {
     var caughtUp: [(id: NodeID, since: Instant)] = []
     /// The token of the leader's own membership change that is still under way.
     var changeInFlight: UInt64?
-    var hashProposedAt = LogIndex.zero
     var nextSweep: Instant
     /// The configuration whose servers were last compared with the catalog, and the time of that comparison.
     var reconciledConfiguration = LogIndex.zero
@@ -165,7 +164,6 @@ extension Replica {
         self.noteCaughtUp(at: now)
         guard self.isConfirmed(at: now, into: &directives) else { return }
         self.expireSessions(at: now, wallTime: wallTime, into: &directives)
-        self.proposeStateHash(at: now, wallTime: wallTime, into: &directives)
         guard let sweep = self.duties?.nextSweep, sweep <= now else { return }
         self.duties?.nextSweep = now + .milliseconds(250)
         self.renewServerLeases(at: now)
@@ -222,19 +220,6 @@ extension Replica {
             self.duties?.endingSessions.remove(id)
             self.duties?.sessions.set(id, deadline: now)
         }
-    }
-
-    private mutating func proposeStateHash(
-        at now: Instant, wallTime: UInt64, into directives: inout [ReplicaDirective]
-    ) {
-        guard let (index, hash) = self.registry.latestRememberedHash,
-            let last = self.duties?.hashProposedAt, index > last
-        else { return }
-        self.duties?.hashProposedAt = index
-        var command = LogCommand()
-        command.stateHash.atIndex = index.rawValue
-        command.stateHash.hash = .init(hash)
-        self.decide(command, at: now, wallTime: wallTime, into: &directives)
     }
 
     /// Renews the leases of the servers: of those that answer the leader's appends, and of the leader itself.

@@ -19,9 +19,6 @@ public struct ReplicaSettings: Sendable, Equatable {
     /// The number of entries that stay in the log behind a snapshot, so that a follower which is slightly behind needs
     /// no snapshot.
     public var trailingLogs: Int = 10_240
-    /// The leader proposes a comparison of state hashes each time this many entries have been applied. The registry
-    /// remembers its hash at multiples of 1,024, so this must be one, too.
-    public var stateHashInterval: UInt64 = 1024
     /// A node becomes critical after this time without a sign of life.
     public var nodeLease: Nanoseconds = .seconds(10)
     /// After this time without a sign of life, another living node may take over the node's name. Servers tell the
@@ -61,9 +58,6 @@ public struct ReplicaSettings: Sendable, Equatable {
         if let complaint = self.raft.complaint { return complaint }
         if self.snapshotThreshold < 1 { return "snapshot_threshold must be at least 1" }
         if self.trailingLogs < 0 { return "trailing_logs must not be negative" }
-        if self.stateHashInterval == 0 || self.stateHashInterval % 1024 != 0 {
-            return "state_hash_interval must be a multiple of 1024"
-        }
         return nil
     }
 }

@@ -207,7 +207,8 @@ struct TestServer: Sendable {
         refusal: @escaping @Sendable (NodeIdentity) -> String? = { _ in nil },
         keyRefusal: @escaping @Sendable (NodeIdentity, KeyHash) -> String? = { _, _ in nil },
         keysVersion: @escaping @Sendable () -> UInt128? = { nil },
-        clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }, logger: Logger = silent
+        clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }, identities: IdentityGuard? = nil,
+        logger: Logger = silent
     ) async throws {
         self.cluster = cluster
         self.security = try TransportSecurity(
@@ -217,7 +218,8 @@ struct TestServer: Sendable {
         self.handler = handler
         self.listener = try await PeerListener.start(
             address: "127.0.0.1", port: 0, security: self.security,
-            local: LocalPeer(featureLevel: 3, rpcAddress: "127.0.0.1:8300", datacenter: "dc1"), handler: handler,
+            local: LocalPeer(featureLevel: 3, rpcAddress: "127.0.0.1:8300", datacenter: "dc1", identities: identities),
+            handler: handler,
             group: group, clientGroup: clientLoop, settings: settings, logger: logger)
     }
 
@@ -236,13 +238,15 @@ final class TestClient: Sendable {
         _ credentials: NodeCredentials, settings: TransportSettings = patient,
         now: @escaping @Sendable () -> UnixSeconds = { .now() },
         refusal: @escaping @Sendable (NodeIdentity) -> String? = { _ in nil },
-        clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }, logger: Logger = silent
+        clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }, identities: IdentityGuard? = nil,
+        logger: Logger = silent
     ) throws {
         let log = self.log
         self.security = try TransportSecurity(
             credentials, now: now, refusal: { refusal($0).map { NodeRefusal(.other, $0) } }, clusterLevel: clusterLevel)
         self.pool = try PeerPool(
-            security: self.security, local: LocalPeer(featureLevel: 2), group: group, settings: settings, logger: logger
+            security: self.security, local: LocalPeer(featureLevel: 2, identities: identities), group: group,
+            settings: settings, logger: logger
         ) { event in log.withLockedValue { $0.append(event) } }
     }
 

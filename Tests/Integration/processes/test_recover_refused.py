@@ -81,3 +81,23 @@ def test_servers_join_again_although_their_first_tokens_are_spent(folder):
         stopped.start(wait=False)
         eventually(survivor.voters, lambda names: len(names) == 3, seconds=60)
         eventually(lambda: running.get("/v1/kv/kept?raw") == 1)
+
+
+def test_a_removed_server_whose_peers_are_gone_asks_at_retry_join(folder):
+    with Cluster(folder, PRODUCTION.sized(servers=3)) as cluster:
+        cluster.expect("refus", "removed")
+        removed, *peers = cluster.servers
+        removed.kill()
+        path = f"/v1/operator/raft/peer?address={removed.host}:{removed.port('server')}"
+        eventually(lambda: peers[0].ask(path, "DELETE").ok)
+        new = cluster.add("server")
+        new.start()
+        eventually(lambda: len(new.voters()) == 3)
+        for peer in peers:
+            eventually(lambda peer=peer: peer.serai("leave"))
+            eventually(lambda peer=peer: not peer.is_running)
+        removed.config["retry_join"] = [f"{new.host}:{new.port('server')}"]
+        removed.start(wait=False)
+        eventually(lambda: removed.ask("/v1/status/leader").ok)
+        done = run(SERAI, "operator", "raft", "recover", "-data-dir", removed.data, "-allow-data-loss", check=False)
+        assert done.returncode == 1 and "was removed from the cluster" in done.stderr, done

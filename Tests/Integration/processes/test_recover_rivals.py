@@ -65,6 +65,9 @@ def test_an_agent_leaves_lost_servers_that_have_a_leader_and_never_goes_back(clu
     stays(lambda: [server.known_leader() for server in lost], lambda leaders: not any(leaders), seconds=3)
     refused = run(SERAI, "operator", "raft", "recover", "-data-dir", lost[0].data, "-allow-data-loss", check=False)
     assert refused.returncode and "raft rejoin" in refused.stderr
+    refused = run(SERAI, "operator", "raft", "rejoin", "-data-dir", lost[0].data, check=False)
+    assert refused.returncode and "may be the last one" in refused.stderr and (lost[0].data / "raft/raft.db").exists()
+    run(SERAI, "operator", "raft", "rejoin", "-data-dir", lost[0].data, "-force")
 
 
 def test_lost_servers_stop_although_they_have_missed_a_new_key(cluster):

@@ -78,13 +78,22 @@ public nonisolated struct PeerFrame: Sendable {
     set {kind = .cancel(newValue)}
   }
 
-  /// the accepting side has a certificate of a new CA
+  /// the accepting side has a certificate of a new CA, or a newer generation
   public var reconnect: PeerReconnect {
     get {
       if case .reconnect(let v)? = kind {return v}
       return PeerReconnect()
     }
     set {kind = .reconnect(newValue)}
+  }
+
+  /// the connecting side sends it back at once. Only for peers that have named a process
+  public var ping: UInt64 {
+    get {
+      if case .ping(let v)? = kind {return v}
+      return 0
+    }
+    set {kind = .ping(newValue)}
   }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -96,8 +105,10 @@ public nonisolated struct PeerFrame: Sendable {
     case response(PeerResponse)
     /// the requester no longer waits for `call`
     case cancel(PeerCancel)
-    /// the accepting side has a certificate of a new CA
+    /// the accepting side has a certificate of a new CA, or a newer generation
     case reconnect(PeerReconnect)
+    /// the connecting side sends it back at once. Only for peers that have named a process
+    case ping(UInt64)
 
   }
 
@@ -105,59 +116,151 @@ public nonisolated struct PeerFrame: Sendable {
 }
 
 /// First frame in both directions; a mismatch of cluster or an unknown version closes the connection with a reason.
-public nonisolated struct PeerHello: Sendable {
+public nonisolated struct PeerHello: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
   /// 1
-  public var version: UInt32 = 0
+  public var version: UInt32 {
+    get {_storage._version}
+    set {_uniqueStorage()._version = newValue}
+  }
 
-  public var featureLevel: UInt32 = 0
+  public var featureLevel: UInt32 {
+    get {_storage._featureLevel}
+    set {_uniqueStorage()._featureLevel = newValue}
+  }
 
-  public var clusterID: String = String()
+  public var clusterID: String {
+    get {_storage._clusterID}
+    set {_uniqueStorage()._clusterID = newValue}
+  }
 
-  public var nodeID: UInt64 = 0
+  public var nodeID: UInt64 {
+    get {_storage._nodeID}
+    set {_uniqueStorage()._nodeID = newValue}
+  }
 
-  public var name: String = String()
+  public var name: String {
+    get {_storage._name}
+    set {_uniqueStorage()._name = newValue}
+  }
 
   /// "server" or "agent"; must agree with the certificate
-  public var role: String = String()
+  public var role: String {
+    get {_storage._role}
+    set {_uniqueStorage()._role = newValue}
+  }
 
-  public var rpcAddress: String = String()
+  public var rpcAddress: String {
+    get {_storage._rpcAddress}
+    set {_uniqueStorage()._rpcAddress = newValue}
+  }
 
   /// set instead of the rest when the other side is turned away
-  public var refusal: String = String()
+  public var refusal: String {
+    get {_storage._refusal}
+    set {_uniqueStorage()._refusal = newValue}
+  }
 
-  public var datacenter: String = String()
+  public var datacenter: String {
+    get {_storage._datacenter}
+    set {_uniqueStorage()._datacenter = newValue}
+  }
 
   /// of this node; in a refusal the newest that it knows. Absent if there was no recovery
   public var generation: PeerGeneration {
-    get {_generation ?? PeerGeneration()}
-    set {_generation = newValue}
+    get {_storage._generation ?? PeerGeneration()}
+    set {_uniqueStorage()._generation = newValue}
   }
   /// Returns true if `generation` has been explicitly set.
-  public var hasGeneration: Bool {self._generation != nil}
+  public var hasGeneration: Bool {_storage._generation != nil}
   /// Clears the value of `generation`. Subsequent reads from it will return its default value.
-  public mutating func clearGeneration() {self._generation = nil}
+  public mutating func clearGeneration() {_uniqueStorage()._generation = nil}
 
   /// it has no log, and takes a newer generation from the answer
-  public var followsGeneration: Bool = false
+  public var followsGeneration: Bool {
+    get {_storage._followsGeneration}
+    set {_uniqueStorage()._followsGeneration = newValue}
+  }
 
   /// of a server's state, by the log's time; 0 = unknown
-  public var historyBeganNs: UInt64 = 0
+  public var historyBeganNs: UInt64 {
+    get {_storage._historyBeganNs}
+    set {_uniqueStorage()._historyBeganNs = newValue}
+  }
 
   /// a RefusalCode for `refusal`; older versions send none
-  public var refusalCode: UInt32 = 0
+  public var refusalCode: UInt32 {
+    get {_storage._refusalCode}
+    set {_uniqueStorage()._refusalCode = newValue}
+  }
+
+  /// absent for commands and older versions
+  public var process: PeerProcess {
+    get {_storage._process ?? PeerProcess()}
+    set {_uniqueStorage()._process = newValue}
+  }
+  /// Returns true if `process` has been explicitly set.
+  public var hasProcess: Bool {_storage._process != nil}
+  /// Clears the value of `process`. Subsequent reads from it will return its default value.
+  public mutating func clearProcess() {_uniqueStorage()._process = nil}
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
-  fileprivate var _generation: PeerGeneration? = nil
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
-/// What `raft recover` begins. The survivor signs `content`, a GenerationContent, with the key of its certificate.
+/// Tells a node from a copy of its data directory.
+public nonisolated struct PeerProcess: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// drawn at the start
+  public var id: UInt64 = 0
+
+  /// since its first connection with a peer; 0 before that
+  public var acceptedMs: UInt64 = 0
+
+  /// its advertised address
+  public var host: String = String()
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+/// Does a process with this node id answer that was accepted earlier?
+public nonisolated struct PeerOriginalQuestion: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var nodeID: UInt64 = 0
+
+  public var process: PeerProcess {
+    get {_process ?? PeerProcess()}
+    set {_process = newValue}
+  }
+  /// Returns true if `process` has been explicitly set.
+  public var hasProcess: Bool {self._process != nil}
+  /// Clears the value of `process`. Subsequent reads from it will return its default value.
+  public mutating func clearProcess() {self._process = nil}
+
+  public var wakesJuniors: Bool = false
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _process: PeerProcess? = nil
+}
+
+/// What `raft recover` or a restore into new servers begins. The survivor signs `content`, a GenerationContent, with the key of its certificate.
 public nonisolated struct PeerGeneration: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -201,6 +304,15 @@ public nonisolated struct PeerGenerationContent: Sendable {
 
   /// those of them that join again by themselves
   public var invited: [UInt64] = []
+
+  /// Only for a restore:
+  public var heirs: [UInt64] = []
+
+  /// of the generation that those logs had; 0 for none
+  public var baseTimeNs: UInt64 = 0
+
+  /// some client agents of the backup
+  public var agents: [UInt64] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1630,9 +1742,22 @@ public nonisolated struct PeerStatus: Sendable {
 
   public var wantsFreeBytes: Bool = false
 
+  public var original: PeerOriginalQuestion {
+    get {_original ?? PeerOriginalQuestion()}
+    set {_original = newValue}
+  }
+  /// Returns true if `original` has been explicitly set.
+  public var hasOriginal: Bool {self._original != nil}
+  /// Clears the value of `original`. Subsequent reads from it will return its default value.
+  public mutating func clearOriginal() {self._original = nil}
+
+  public var hashIndex: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
+
+  fileprivate var _original: PeerOriginalQuestion? = nil
 }
 
 public nonisolated struct PeerStatusAnswer: Sendable {
@@ -1672,12 +1797,25 @@ public nonisolated struct PeerStatusAnswer: Sendable {
   /// Clears the value of `freeBytes`. Subsequent reads from it will return its default value.
   public mutating func clearFreeBytes() {self._freeBytes = nil}
 
+  public var originalHost: String {
+    get {_originalHost ?? String()}
+    set {_originalHost = newValue}
+  }
+  /// Returns true if `originalHost` has been explicitly set.
+  public var hasOriginalHost: Bool {self._originalHost != nil}
+  /// Clears the value of `originalHost`. Subsequent reads from it will return its default value.
+  public mutating func clearOriginalHost() {self._originalHost = nil}
+
+  /// at the asked index; empty if the server does not know it
+  public var stateHash: Data = Data()
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _coordinate: PeerCoordinate? = nil
   fileprivate var _freeBytes: UInt64? = nil
+  fileprivate var _originalHost: String? = nil
 }
 
 public nonisolated struct PeerNodeCatalogRequest: Sendable {
@@ -1717,6 +1855,9 @@ public nonisolated struct PeerNodeCatalog: Sendable {
 
   /// if it is that of the request, the other fields are left out
   public var digest: Data = Data()
+
+  /// the ids of those that are not older than the node's row
+  public var recentChecks: [String] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1838,7 +1979,7 @@ fileprivate nonisolated let _protobuf_package = "serai.peer"
 
 nonisolated extension PeerFrame: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Frame"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}call\0\u{1}hello\0\u{1}raft\0\u{1}request\0\u{1}response\0\u{1}cancel\0\u{2}'reconnect\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}call\0\u{1}hello\0\u{1}raft\0\u{1}request\0\u{1}response\0\u{1}cancel\0\u{2}'reconnect\0\u{1}ping\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1925,6 +2066,14 @@ nonisolated extension PeerFrame: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
           self.kind = .reconnect(v)
         }
       }()
+      case 46: try {
+        var v: UInt64?
+        try decoder.decodeSingularUInt64Field(value: &v)
+        if let v = v {
+          if self.kind != nil {try decoder.handleConflictingOneOf()}
+          self.kind = .ping(v)
+        }
+      }()
       default: break
       }
     }
@@ -1963,6 +2112,10 @@ nonisolated extension PeerFrame: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       guard case .reconnect(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 45)
     }()
+    case .ping?: try {
+      guard case .ping(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularUInt64Field(value: v, fieldNumber: 46)
+    }()
     case nil: break
     }
     try unknownFields.traverse(visitor: &visitor)
@@ -1978,7 +2131,168 @@ nonisolated extension PeerFrame: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
 
 nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Hello"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}feature_level\0\u{3}cluster_id\0\u{3}node_id\0\u{1}name\0\u{1}role\0\u{3}rpc_address\0\u{1}refusal\0\u{1}datacenter\0\u{2})generation\0\u{3}follows_generation\0\u{3}history_began_ns\0\u{3}refusal_code\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}feature_level\0\u{3}cluster_id\0\u{3}node_id\0\u{1}name\0\u{1}role\0\u{3}rpc_address\0\u{1}refusal\0\u{1}datacenter\0\u{2})generation\0\u{3}follows_generation\0\u{3}history_began_ns\0\u{3}refusal_code\0\u{1}process\0")
+
+  fileprivate class _StorageClass {
+    var _version: UInt32 = 0
+    var _featureLevel: UInt32 = 0
+    var _clusterID: String = String()
+    var _nodeID: UInt64 = 0
+    var _name: String = String()
+    var _role: String = String()
+    var _rpcAddress: String = String()
+    var _refusal: String = String()
+    var _datacenter: String = String()
+    var _generation: PeerGeneration? = nil
+    var _followsGeneration: Bool = false
+    var _historyBeganNs: UInt64 = 0
+    var _refusalCode: UInt32 = 0
+    var _process: PeerProcess? = nil
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _version = source._version
+      _featureLevel = source._featureLevel
+      _clusterID = source._clusterID
+      _nodeID = source._nodeID
+      _name = source._name
+      _role = source._role
+      _rpcAddress = source._rpcAddress
+      _refusal = source._refusal
+      _datacenter = source._datacenter
+      _generation = source._generation
+      _followsGeneration = source._followsGeneration
+      _historyBeganNs = source._historyBeganNs
+      _refusalCode = source._refusalCode
+      _process = source._process
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularUInt32Field(value: &_storage._version) }()
+        case 2: try { try decoder.decodeSingularUInt32Field(value: &_storage._featureLevel) }()
+        case 3: try { try decoder.decodeSingularStringField(value: &_storage._clusterID) }()
+        case 4: try { try decoder.decodeSingularUInt64Field(value: &_storage._nodeID) }()
+        case 5: try { try decoder.decodeSingularStringField(value: &_storage._name) }()
+        case 6: try { try decoder.decodeSingularStringField(value: &_storage._role) }()
+        case 7: try { try decoder.decodeSingularStringField(value: &_storage._rpcAddress) }()
+        case 8: try { try decoder.decodeSingularStringField(value: &_storage._refusal) }()
+        case 9: try { try decoder.decodeSingularStringField(value: &_storage._datacenter) }()
+        case 50: try { try decoder.decodeSingularMessageField(value: &_storage._generation) }()
+        case 51: try { try decoder.decodeSingularBoolField(value: &_storage._followsGeneration) }()
+        case 52: try { try decoder.decodeSingularUInt64Field(value: &_storage._historyBeganNs) }()
+        case 53: try { try decoder.decodeSingularUInt32Field(value: &_storage._refusalCode) }()
+        case 54: try { try decoder.decodeSingularMessageField(value: &_storage._process) }()
+        default: break
+        }
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if _storage._version != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._version, fieldNumber: 1)
+      }
+      if _storage._featureLevel != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._featureLevel, fieldNumber: 2)
+      }
+      if !_storage._clusterID.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._clusterID, fieldNumber: 3)
+      }
+      if _storage._nodeID != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._nodeID, fieldNumber: 4)
+      }
+      if !_storage._name.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._name, fieldNumber: 5)
+      }
+      if !_storage._role.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._role, fieldNumber: 6)
+      }
+      if !_storage._rpcAddress.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._rpcAddress, fieldNumber: 7)
+      }
+      if !_storage._refusal.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._refusal, fieldNumber: 8)
+      }
+      if !_storage._datacenter.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._datacenter, fieldNumber: 9)
+      }
+      try { if let v = _storage._generation {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 50)
+      } }()
+      if _storage._followsGeneration != false {
+        try visitor.visitSingularBoolField(value: _storage._followsGeneration, fieldNumber: 51)
+      }
+      if _storage._historyBeganNs != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._historyBeganNs, fieldNumber: 52)
+      }
+      if _storage._refusalCode != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._refusalCode, fieldNumber: 53)
+      }
+      try { if let v = _storage._process {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 54)
+      } }()
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: PeerHello, rhs: PeerHello) -> Bool {
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._version != rhs_storage._version {return false}
+        if _storage._featureLevel != rhs_storage._featureLevel {return false}
+        if _storage._clusterID != rhs_storage._clusterID {return false}
+        if _storage._nodeID != rhs_storage._nodeID {return false}
+        if _storage._name != rhs_storage._name {return false}
+        if _storage._role != rhs_storage._role {return false}
+        if _storage._rpcAddress != rhs_storage._rpcAddress {return false}
+        if _storage._refusal != rhs_storage._refusal {return false}
+        if _storage._datacenter != rhs_storage._datacenter {return false}
+        if _storage._generation != rhs_storage._generation {return false}
+        if _storage._followsGeneration != rhs_storage._followsGeneration {return false}
+        if _storage._historyBeganNs != rhs_storage._historyBeganNs {return false}
+        if _storage._refusalCode != rhs_storage._refusalCode {return false}
+        if _storage._process != rhs_storage._process {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension PeerProcess: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".Process"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{3}accepted_ms\0\u{1}host\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1986,19 +2300,49 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       // allocates stack space for every case branch when no optimizations are
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
-      case 1: try { try decoder.decodeSingularUInt32Field(value: &self.version) }()
-      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.featureLevel) }()
-      case 3: try { try decoder.decodeSingularStringField(value: &self.clusterID) }()
-      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.nodeID) }()
-      case 5: try { try decoder.decodeSingularStringField(value: &self.name) }()
-      case 6: try { try decoder.decodeSingularStringField(value: &self.role) }()
-      case 7: try { try decoder.decodeSingularStringField(value: &self.rpcAddress) }()
-      case 8: try { try decoder.decodeSingularStringField(value: &self.refusal) }()
-      case 9: try { try decoder.decodeSingularStringField(value: &self.datacenter) }()
-      case 50: try { try decoder.decodeSingularMessageField(value: &self._generation) }()
-      case 51: try { try decoder.decodeSingularBoolField(value: &self.followsGeneration) }()
-      case 52: try { try decoder.decodeSingularUInt64Field(value: &self.historyBeganNs) }()
-      case 53: try { try decoder.decodeSingularUInt32Field(value: &self.refusalCode) }()
+      case 1: try { try decoder.decodeSingularFixed64Field(value: &self.id) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.acceptedMs) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.host) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.id != 0 {
+      try visitor.visitSingularFixed64Field(value: self.id, fieldNumber: 1)
+    }
+    if self.acceptedMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.acceptedMs, fieldNumber: 2)
+    }
+    if !self.host.isEmpty {
+      try visitor.visitSingularStringField(value: self.host, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: PeerProcess, rhs: PeerProcess) -> Bool {
+    if lhs.id != rhs.id {return false}
+    if lhs.acceptedMs != rhs.acceptedMs {return false}
+    if lhs.host != rhs.host {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension PeerOriginalQuestion: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".OriginalQuestion"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}node_id\0\u{1}process\0\u{3}wakes_juniors\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.nodeID) }()
+      case 2: try { try decoder.decodeSingularMessageField(value: &self._process) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.wakesJuniors) }()
       default: break
       }
     }
@@ -2009,62 +2353,22 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     // allocates stack space for every if/case branch local when no optimizations
     // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
     // https://github.com/apple/swift-protobuf/issues/1182
-    if self.version != 0 {
-      try visitor.visitSingularUInt32Field(value: self.version, fieldNumber: 1)
-    }
-    if self.featureLevel != 0 {
-      try visitor.visitSingularUInt32Field(value: self.featureLevel, fieldNumber: 2)
-    }
-    if !self.clusterID.isEmpty {
-      try visitor.visitSingularStringField(value: self.clusterID, fieldNumber: 3)
-    }
     if self.nodeID != 0 {
-      try visitor.visitSingularUInt64Field(value: self.nodeID, fieldNumber: 4)
+      try visitor.visitSingularUInt64Field(value: self.nodeID, fieldNumber: 1)
     }
-    if !self.name.isEmpty {
-      try visitor.visitSingularStringField(value: self.name, fieldNumber: 5)
-    }
-    if !self.role.isEmpty {
-      try visitor.visitSingularStringField(value: self.role, fieldNumber: 6)
-    }
-    if !self.rpcAddress.isEmpty {
-      try visitor.visitSingularStringField(value: self.rpcAddress, fieldNumber: 7)
-    }
-    if !self.refusal.isEmpty {
-      try visitor.visitSingularStringField(value: self.refusal, fieldNumber: 8)
-    }
-    if !self.datacenter.isEmpty {
-      try visitor.visitSingularStringField(value: self.datacenter, fieldNumber: 9)
-    }
-    try { if let v = self._generation {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 50)
+    try { if let v = self._process {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
     } }()
-    if self.followsGeneration != false {
-      try visitor.visitSingularBoolField(value: self.followsGeneration, fieldNumber: 51)
-    }
-    if self.historyBeganNs != 0 {
-      try visitor.visitSingularUInt64Field(value: self.historyBeganNs, fieldNumber: 52)
-    }
-    if self.refusalCode != 0 {
-      try visitor.visitSingularUInt32Field(value: self.refusalCode, fieldNumber: 53)
+    if self.wakesJuniors != false {
+      try visitor.visitSingularBoolField(value: self.wakesJuniors, fieldNumber: 3)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  public static func ==(lhs: PeerHello, rhs: PeerHello) -> Bool {
-    if lhs.version != rhs.version {return false}
-    if lhs.featureLevel != rhs.featureLevel {return false}
-    if lhs.clusterID != rhs.clusterID {return false}
+  public static func ==(lhs: PeerOriginalQuestion, rhs: PeerOriginalQuestion) -> Bool {
     if lhs.nodeID != rhs.nodeID {return false}
-    if lhs.name != rhs.name {return false}
-    if lhs.role != rhs.role {return false}
-    if lhs.rpcAddress != rhs.rpcAddress {return false}
-    if lhs.refusal != rhs.refusal {return false}
-    if lhs.datacenter != rhs.datacenter {return false}
-    if lhs._generation != rhs._generation {return false}
-    if lhs.followsGeneration != rhs.followsGeneration {return false}
-    if lhs.historyBeganNs != rhs.historyBeganNs {return false}
-    if lhs.refusalCode != rhs.refusalCode {return false}
+    if lhs._process != rhs._process {return false}
+    if lhs.wakesJuniors != rhs.wakesJuniors {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2112,7 +2416,7 @@ nonisolated extension PeerGeneration: SwiftProtobuf.Message, SwiftProtobuf._Mess
 
 nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".GenerationContent"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}time_ns\0\u{1}index\0\u{1}survivor\0\u{1}former\0\u{1}invited\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}time_ns\0\u{1}index\0\u{1}survivor\0\u{1}former\0\u{1}invited\0\u{1}heirs\0\u{3}base_time_ns\0\u{1}agents\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2126,6 +2430,9 @@ nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobu
       case 4: try { try decoder.decodeSingularMessageField(value: &self._survivor) }()
       case 5: try { try decoder.decodeRepeatedMessageField(value: &self.former) }()
       case 6: try { try decoder.decodeRepeatedUInt64Field(value: &self.invited) }()
+      case 7: try { try decoder.decodeRepeatedUInt64Field(value: &self.heirs) }()
+      case 8: try { try decoder.decodeSingularUInt64Field(value: &self.baseTimeNs) }()
+      case 9: try { try decoder.decodeRepeatedUInt64Field(value: &self.agents) }()
       default: break
       }
     }
@@ -2154,6 +2461,15 @@ nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobu
     if !self.invited.isEmpty {
       try visitor.visitPackedUInt64Field(value: self.invited, fieldNumber: 6)
     }
+    if !self.heirs.isEmpty {
+      try visitor.visitPackedUInt64Field(value: self.heirs, fieldNumber: 7)
+    }
+    if self.baseTimeNs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.baseTimeNs, fieldNumber: 8)
+    }
+    if !self.agents.isEmpty {
+      try visitor.visitPackedUInt64Field(value: self.agents, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2164,6 +2480,9 @@ nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobu
     if lhs._survivor != rhs._survivor {return false}
     if lhs.former != rhs.former {return false}
     if lhs.invited != rhs.invited {return false}
+    if lhs.heirs != rhs.heirs {return false}
+    if lhs.baseTimeNs != rhs.baseTimeNs {return false}
+    if lhs.agents != rhs.agents {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4981,7 +5300,7 @@ nonisolated extension PeerPeerProgress: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension PeerStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Status"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}wants_free_bytes\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}wants_free_bytes\0\u{1}original\0\u{3}hash_index\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4990,20 +5309,34 @@ nonisolated extension PeerStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageI
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularBoolField(value: &self.wantsFreeBytes) }()
+      case 2: try { try decoder.decodeSingularMessageField(value: &self._original) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.hashIndex) }()
       default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.wantsFreeBytes != false {
       try visitor.visitSingularBoolField(value: self.wantsFreeBytes, fieldNumber: 1)
+    }
+    try { if let v = self._original {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+    } }()
+    if self.hashIndex != 0 {
+      try visitor.visitSingularUInt64Field(value: self.hashIndex, fieldNumber: 3)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: PeerStatus, rhs: PeerStatus) -> Bool {
     if lhs.wantsFreeBytes != rhs.wantsFreeBytes {return false}
+    if lhs._original != rhs._original {return false}
+    if lhs.hashIndex != rhs.hashIndex {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -5011,7 +5344,7 @@ nonisolated extension PeerStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageI
 
 nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".StatusAnswer"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}leader_address\0\u{1}peers\0\u{1}leader\0\u{1}coordinate\0\u{3}full_disk\0\u{3}wall_time_ns\0\u{3}free_bytes\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}leader_address\0\u{1}peers\0\u{1}leader\0\u{1}coordinate\0\u{3}full_disk\0\u{3}wall_time_ns\0\u{3}free_bytes\0\u{3}original_host\0\u{3}state_hash\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -5026,6 +5359,8 @@ nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 5: try { try decoder.decodeSingularStringField(value: &self.fullDisk) }()
       case 6: try { try decoder.decodeSingularUInt64Field(value: &self.wallTimeNs) }()
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self._freeBytes) }()
+      case 8: try { try decoder.decodeSingularStringField(value: &self._originalHost) }()
+      case 9: try { try decoder.decodeSingularBytesField(value: &self.stateHash) }()
       default: break
       }
     }
@@ -5057,6 +5392,12 @@ nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._Me
     try { if let v = self._freeBytes {
       try visitor.visitSingularUInt64Field(value: v, fieldNumber: 7)
     } }()
+    try { if let v = self._originalHost {
+      try visitor.visitSingularStringField(value: v, fieldNumber: 8)
+    } }()
+    if !self.stateHash.isEmpty {
+      try visitor.visitSingularBytesField(value: self.stateHash, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -5068,6 +5409,8 @@ nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.fullDisk != rhs.fullDisk {return false}
     if lhs.wallTimeNs != rhs.wallTimeNs {return false}
     if lhs._freeBytes != rhs._freeBytes {return false}
+    if lhs._originalHost != rhs._originalHost {return false}
+    if lhs.stateHash != rhs.stateHash {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -5110,7 +5453,7 @@ nonisolated extension PeerNodeCatalogRequest: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeCatalog"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}found\0\u{1}node\0\u{1}services\0\u{1}checks\0\u{1}digest\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}found\0\u{1}node\0\u{1}services\0\u{1}checks\0\u{1}digest\0\u{3}recent_checks\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -5123,6 +5466,7 @@ nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 3: try { try decoder.decodeRepeatedMessageField(value: &self.services) }()
       case 4: try { try decoder.decodeRepeatedMessageField(value: &self.checks) }()
       case 5: try { try decoder.decodeSingularBytesField(value: &self.digest) }()
+      case 6: try { try decoder.decodeRepeatedStringField(value: &self.recentChecks) }()
       default: break
       }
     }
@@ -5148,6 +5492,9 @@ nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.digest.isEmpty {
       try visitor.visitSingularBytesField(value: self.digest, fieldNumber: 5)
     }
+    if !self.recentChecks.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.recentChecks, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -5157,6 +5504,7 @@ nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.services != rhs.services {return false}
     if lhs.checks != rhs.checks {return false}
     if lhs.digest != rhs.digest {return false}
+    if lhs.recentChecks != rhs.recentChecks {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -17,7 +17,7 @@ struct AdmissionKeeper: RepeatedJob {
     var counted: UInt64?
     var seconds: Int = 0
 
-    mutating func work() async {
+    mutating func work() async throws {
         self.seconds += 1
         guard self.server.isLeader, let view = self.server.currentView else { return }
         let (shutOuts, joins): (UInt64, UInt64) = view.reading { registry in
@@ -27,9 +27,11 @@ struct AdmissionKeeper: RepeatedJob {
             )
         }
         if shutOuts != self.obeyed, await self.removeShutOutServers(view.registry) { self.obeyed = shutOuts }
-        if joins != self.counted, self.seconds.isMultiple(of: 60), await self.removeOldRecords(view.registry) {
-            self.counted = joins
+        guard joins != self.counted, self.seconds.isMultiple(of: 60) else { return }
+        for kind in [Join.kind, KnownToken.kind] {
+            try await self.server.remove(Ledger(view.registry).surplus(of: kind, now: .now()), of: kind)
         }
+        self.counted = joins
     }
 
     /// - Returns: true if nothing is left to do.
@@ -56,15 +58,5 @@ struct AdmissionKeeper: RepeatedJob {
                 metadata: ["name": "\(server.node)", "reason": "\(failure)"])
         }
         return false
-    }
-
-    /// - Returns: false if a removal has failed.
-    private func removeOldRecords(_ registry: Registry) async -> Bool {
-        for kind in [Join.kind, KnownToken.kind] {
-            guard await self.server.remove(Ledger(registry).surplus(of: kind, now: .now()), of: kind) else {
-                return false
-            }
-        }
-        return true
     }
 }

@@ -15,7 +15,7 @@ struct AgentBinder: RepeatedJob {
     /// A restore can remove bindings, and so can a recovery, which begins a term. All agents are then checked again.
     var history: (restore: UInt64, term: Term) = (0, .zero)
 
-    mutating func work() async {
+    mutating func work() async throws {
         guard let history = self.server.currentView?.reading({ ($0.restoreIndex, $0.appliedTerm) }) else { return }
         if history != self.history { (self.history, self.checked) = (history, 0) }
         guard let listener = self.server.life.withLock({ $0.listener }), case let count = listener.greetingCount,
@@ -31,8 +31,7 @@ struct AgentBinder: RepeatedJob {
             self.checked = count
         } else {
             // After a failure, the next round finds the same agents.
-            let command: LogCommand = DocumentStore.creation(of: unbound.prefix(1000).map(\.document))
-            _ = try? await self.server.propose(command, identity: self.server.identity.nodeName, timeout: .seconds(10))
+            try await self.server.write(DocumentStore.creation(of: unbound.prefix(1000).map(\.document)))
         }
     }
 }

@@ -15,7 +15,7 @@ struct LogConflict: Sendable {
 
 /// Heals a server that has halted for a `LogConflict`. It lists its lost writes in a file, and joins as a new server.
 struct ConflictHealer: RepeatedJob {
-    private let server: Server
+    let server: Server
     private var rounds: Int = 0
     private var hasLooked: Bool = false
     private var hasWarned: Bool = false

@@ -1,32 +1,25 @@
 import ClusterAPI
-import Logging
 import Protocol
 import Registry
-import Transport
 import Units
 
 /// Each log entry removes a few expired tombstones and lock delays. Transactions can make them faster than that, and an idle
 /// cluster has no entries. So the leader writes entries without effect while many rows are overdue.
-struct ExpiredRowRemover: RepeatedJob {
-    let server: Server
+struct ExpiredRowRemover<Ports: JobPorts>: RepeatedJob {
+    let server: Ports
     /// The newest time in the log, and when this job first saw it. The log's clock runs on from there.
     var seen: (logTime: UInt64, at: Instant) = (0, .start)
-    let warnings: LogThrottle = LogThrottle()
     var pause: Nanoseconds? { .seconds(5) }
 
-    mutating func work() async {
+    mutating func work() async throws {
         while !Task.isCancelled, self.server.isLeader, case let count = self.entriesNeeded(), count > 0 {
-            guard let failure = await self.write(count) else { continue }
-            guard self.server.isLeader, !Task.isCancelled, self.warnings.isNew("failed", of: "") else { return }
-            return self.server.logger.warning(
-                "expired tombstones and lock delays were not removed: the leader tries again later",
-                metadata: ["reason": "\(failure)"])
+            if let failure = await self.write(count) { throw failure }
         }
     }
 
     private mutating func entriesNeeded() -> Int {
         guard let registry = self.server.currentView?.registry else { return 0 }
-        let now: Instant = SystemClock.now()
+        let now: Instant = self.server.surroundings.now()
         if registry.newestWallTime != self.seen.logTime { self.seen = (registry.newestWallTime, now) }
         return registry.entriesToTidy(at: self.seen.logTime &+ now.since(self.seen.at).rawValue)
     }

@@ -1,3 +1,4 @@
+import Certificates
 import ClusterAPI
 import Raft
 import RaftRecovery
@@ -8,7 +9,7 @@ import Units
 /// A lost server usually calls the survivor, and learns of the recovery so. A server that was recovered itself calls nobody, so the
 /// leader calls them all.
 struct FormerServerCaller: RepeatedJob {
-    private let server: Server
+    let server: Server
     /// The end of the search. It never moves back, because a clock may have been behind at the recovery.
     private var end: Instant = .start
     /// True until the first round, if this server is the survivor.
@@ -33,10 +34,20 @@ struct FormerServerCaller: RepeatedJob {
         if exchange(&self.hasRecovered, with: false), members.count == 1 {
             self.end = SystemClock.now() + Self.lookingTime
         }
-        guard self.server.isLeader, SystemClock.now() < self.end else { return }
-        let former: [Member] = own.former.filter { old in !members.contains { $0.address == old.address } }
+        guard SystemClock.now() < self.end, own.isRestore ? self.hasTakenOver(in: own) : self.server.isLeader else {
+            return
+        }
+        let former: [Member] = own.replaced.filter { old in !members.contains { $0.address == old.address } }
         let survey: Survey = await Survey(of: former.map(\.address), through: self.server.pool)
         PeerSearch(self.server).close(Set(former.map(\.address)))
         returned = survey.outdated.compactMap { address in former.first { $0.address == address } }
+    }
+
+    /// A restore in a closed network may be an exercise, and must not stop the real servers when that network opens. An agent of the
+    /// backup that has come here shows that it is none.
+    private func hasTakenOver(in generation: Generation) -> Bool {
+        let agents = Set<NodeID>(generation.agentsOfBackup)
+        return self.server.life.withLock { $0.listener }?.peers.contains { agents.contains($0.remote.identity.nodeID) }
+            == true
     }
 }

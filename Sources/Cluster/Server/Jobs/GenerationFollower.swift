@@ -44,7 +44,12 @@ struct GenerationFollower: ServerJob {
 
     private func store(_ newest: Generation) async -> Bool {
         do {
-            try await self.server.files.run { try self.server.generationFiles.write(newest, to: .newest) }
+            let isInherited: Bool = newest.isRestore && newest == self.server.generations.own
+            try await self.server.files.run {
+                // In the other order, a crash would leave an heir superseded.
+                if isInherited { try self.server.generationFiles.write(newest, to: .log) }
+                try self.server.generationFiles.write(newest, to: .newest)
+            }
             return true
         } catch {
             self.server.logger.error("a restart will forget \(newest)", metadata: ["reason": "\(error)"])

@@ -5,24 +5,19 @@ import Registry
 import Units
 
 /// The leader removes services that have been critical for too long and that no agent manages.
-struct OverdueServiceRemover: RepeatedJob {
-    private let server: Server
-    private var watch: OverdueServices
+struct OverdueServiceRemover<Ports: JobPorts>: RepeatedJob {
+    let server: Ports
+    var watch: OverdueServices
 
-    init(server: Server) {
-        self.server = server
-        self.watch = OverdueServices(minimum: server.settings.minimumDeregisterAfter)
-    }
-
-    mutating func work() async {
-        guard self.server.isLeader else { return self.watch.forget() }
-        for check in self.watch.look(self.server.registry, at: SystemClock.now()) {
-            await self.removeService(of: check)
+    mutating func work() async throws {
+        guard self.server.isLeader, let registry = self.server.currentView?.registry else { return self.watch.forget() }
+        for check in self.watch.look(registry, at: self.server.surroundings.now()) {
+            try await self.removeService(of: check)
         }
     }
 
     /// Does nothing if the check has changed since.
-    private func removeService(of check: HealthCheck) async {
+    private func removeService(of check: HealthCheck) async throws {
         var unchanged = LogTxnOp()
         unchanged.check.verb = .rowDeleteCas
         unchanged.check.check = check.message
@@ -33,10 +28,7 @@ struct OverdueServiceRemover: RepeatedJob {
         removal.service.service.id = check.serviceID
         var command = LogCommand()
         command.txn.ops = [unchanged, removal]
-        let result = try? await self.server.propose(
-            command, identity: self.server.identity.nodeName, timeout: .seconds(5))
-        // Failed removals are repeated after one second.
-        guard case .txn(let done)? = result?.kind, done.errors.isEmpty else { return }
+        guard case .txn(let done)? = try await self.server.write(command).kind, done.errors.isEmpty else { return }
         self.server.logger.info(
             "deregistered a service that was critical for too long",
             metadata: ["node": "\(check.node)", "service": "\(check.serviceID)", "check": "\(check.id)"])

@@ -3,6 +3,7 @@ import ClusterAPI
 import Logging
 import NodeParts
 import Protocol
+import Raft
 import RaftRecovery
 import Synchronization
 import Transport
@@ -24,6 +25,9 @@ struct RecoveryResponder: RepeatedJob {
         guard let (file, request) = taken else { return }
         var answer: OperatorAnswer? = .failed("the server has restarted, or has waited too long: try again")
         switch request {
+        case .look where self.server.identities.refusal != nil:
+            answer = .failed(
+                "nothing was changed: this server is a copy of one that runs. serai doctor says what to do")
         case .look where self.server.loop.conflict.withLock { $0 != nil }:
             answer = .failed(
                 "nothing was changed: this server's log differs from the leader's. Stop the server, and try again")
@@ -48,8 +52,22 @@ struct RecoveryResponder: RepeatedJob {
         if let answer { try? await self.server.files.run { file.give(answer) } }
     }
 
+    /// If all peers of a removed server were replaced, only `retry_join` leads to the cluster.
+    private func surveyAll() async -> Survey {
+        let members: [String] = self.server.currentConfiguration.allMembers.map(\.address)
+        async let near: Survey = self.server.surveyOthers()
+        let further: Set<String> = Set(await self.server.places([])).subtracting(members)
+        let far: Survey = await Survey(of: Array(further), through: self.server.pool)
+        PeerSearch(self.server).close(further)
+        var survey: Survey = await near
+        let known: [UInt64] = survey.servers.map(\.id)
+        survey.servers += far.servers.filter { $0.leader != 0 && !known.contains($0.id) }
+        survey.isRemoved = survey.isRemoved || far.isRemoved
+        return survey
+    }
+
     private func situation() async -> Situation {
-        let survey = self.server.isRunning ? await self.server.surveyOthers() : Survey()
+        let survey = self.server.isRunning ? await self.surveyAll() : Survey()
         if let successor = self.server.generations.successor { return Situation(own: nil, successor: "\(successor)") }
         let status = await self.server.statusHere()
         if status.configuration.voters.isEmpty { return Situation(own: nil) }

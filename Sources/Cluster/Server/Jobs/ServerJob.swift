@@ -1,18 +1,23 @@
 import ClusterAPI
 import KeyRotation
+import Logging
+import Synchronization
+import Transport
 import Units
 
 /// Work that a server does in the background, in a task of its own. The job's properties are that task's state.
-protocol ServerJob: Sendable {
+public protocol ServerJob: Sendable {
     /// Runs until the work is done, or until the server stops and cancels the task.
     mutating func run() async
 }
 
 /// A job that works in rounds, with a pause before each.
 protocol RepeatedJob: ServerJob {
+    associatedtype Ports: JobPorts
+    var server: Ports { get }
     /// Nil, the default, shares the timer of `EverySecond`.
     var pause: Nanoseconds? { get }
-    mutating func work() async
+    mutating func work() async throws
 }
 
 extension RepeatedJob {
@@ -22,14 +27,16 @@ extension RepeatedJob {
         while !Task.isCancelled {
             do {
                 if let pause {
-                    try await Task.sleep(nanoseconds: pause.rawValue)
+                    try await self.server.surroundings.pause(pause)
                 } else {
-                    try await EverySecond.shared.next()
+                    try await self.server.surroundings.nextSecond()
                 }
             } catch {
                 return
             }
-            await self.work()
+            do { try await self.work() } catch {
+                if !Task.isCancelled { self.server.note(error, ofJob: String("\(Self.self)".prefix { $0 != "<" })) }
+            }
         }
     }
 }
@@ -37,19 +44,27 @@ extension RepeatedJob {
 extension KeyRotation: ServerJob {}
 extension PeerSearch: ServerJob {}
 
-extension Server {
+extension Server: JobPorts {
+    public var wallTime: UInt64 { SystemClock.wallTime() }
+    public var failedJobRounds: UInt64 { self.life.withLock { $0.failedJobRounds } }
+
+    public func note(_ failure: any Error, ofJob name: String) {
+        self.life.withLock { $0.failedJobRounds += 1 }
+        self.logger.log(
+            level: self.jobWarnings.isNew("\(failure)", of: name) ? .warning : .debug,
+            "a background job has failed, and tries again",
+            metadata: ["job": "\(name)", "reason": "\(failure)"])
+    }
+
     /// The jobs of every server. A job of the leader asks `isLeader` in each round.
     var jobs: [any ServerJob] {
-        [
+        let own: [any ServerJob] = [
             LeaseReporter(server: self),
             HistoryNamer(server: self),
             CertificateRenewer(server: self),
             self.keyRotation,
             NewerKeyFollower(server: self),
-            OverdueServiceRemover(server: self),
-            ExpiredTokenRemover(server: self),
-            ExpiredRowRemover(server: self),
-            UnusedAddressRemover(server: self),
+            StateComparer(server: self),
             UnusedViewRemover(server: self),
             SecretSealer(server: self),
             Autopilot(server: self),
@@ -67,5 +82,6 @@ extension Server {
             CoordinateWriter(server: self),
             OutputForwarder(server: self),
         ]
+        return own + self.removers(minimumDeregisterAfter: self.settings.minimumDeregisterAfter)
     }
 }

@@ -79,7 +79,7 @@ struct ServerPeerHandler: PeerHandler {
         case .dns(let dns): await self.answer(dns, from: peer, token: request.token)
         case .leaseKeep(let keep): await self.server.keepLease(keep, from: peer)
         case .status(let status):
-            await self.server.answerStatus(withFreeBytes: status.wantsFreeBytes && peer.role == .server)
+            await self.server.answer(peer.role == .server ? status : PeerStatus())
         // Before its first leader, a server may not know yet that the node is shut out.
         case .signCertificate where self.server.currentView == nil: .failure(.unavailable, "this server has no leader")
         case .signCertificate(let request): self.server.renewCertificate(request, of: peer)

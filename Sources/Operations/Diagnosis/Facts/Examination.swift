@@ -95,6 +95,8 @@ public struct Observations: Sendable {
     public var troubles: [Trouble]?
     /// The outcomes, by the address of each server that the node knows. A server has asked itself, too.
     public var outcomes: [String: Outcome] = [:]
+    /// A node that is out of the cluster reaches nobody, so this replaces all other findings.
+    public var exclusion: Finding?
 
     public init(node: String) { self.node = node }
 

@@ -32,6 +32,7 @@ struct AgentDoctor: Sendable {
             let checks: [Examiner.Check] = [
                 { _ in Remarks(findings: server.keyFindings) },
                 { _ in server.recoveryRemarks },
+                { _ in server.copyRemarks },
                 { _ in backups?.status.remarks ?? Remarks() },
                 {
                     Remarks(

@@ -83,6 +83,7 @@ struct Metrics: NodePart {
             self.gauge("serai.outputs.count", outputs.outputs)
             self.gauge("serai.outputs.bytes", outputs.bytes)
         }
+        self.counter("serai.jobs.failures", server.failedJobRounds)
         self.counter("serai.storage.commits", server.storageCommits)
         self.found.append(Metric(name: "serai.storage.commit_time", server.storageTimes))
         self.gauge("serai.storage.bytes", await server.storedBytes())

@@ -27,6 +27,21 @@ extension AgentCore {
         self.removeUnknown(in: catalog) { key, _ in !kept.contains(key) }
     }
 
+    /// Removes the checks that this agent wrote in a past that it does not remember, as after a rollback of its machine. Nobody
+    /// runs them. If their service is unknown too, it is removed with them in one step: without checks it would count as passing.
+    mutating func removeAbandoned(in catalog: CatalogNode) {
+        // Up to 0.4.0, a direct registration could have an agent's form. An upgrade rewrites the node, so such rows are older.
+        guard catalog.node.meta[SeraiVersion.metaKey] == SeraiVersion.number else { return }
+        var abandoned: Set<RowKey> = []
+        for check in catalog.checks where check.isWrittenByAgent && self.rows.mark(of: .check(check.id)) == nil {
+            guard catalog.recentChecks.contains(check.id) else { continue }
+            let service: RowKey = .service(check.serviceID)
+            let isAlone: Bool = ["", "consul"].contains(check.serviceID) || self.rows.mark(of: service) != nil
+            abandoned.insert(isAlone ? .check(check.id) : service)
+        }
+        if !abandoned.isEmpty { self.removeUnknown(in: catalog) { key, _ in abandoned.contains(key) } }
+    }
+
     private mutating func removeUnknown(in catalog: CatalogNode, where isMeant: (RowKey, _ owner: String) -> Bool) {
         let rows: [(key: RowKey, owner: String)] =
             catalog.services.map { (RowKey.service($0.id), $0.name) }

@@ -154,6 +154,8 @@ extension AgentCore {
                 for row in found?.checks ?? [] where self.rows.checks[ByteKey(row.id)] == nil {
                     self.sync.inherited[ByteKey(row.id)] = row
                 }
+            } else if !isAnother, let found {
+                self.removeAbandoned(in: found)
             }
             self.rows.settleDoubts(with: isAnother ? nil : found)
             self.compare(with: isAnother ? nil : found, at: now)

@@ -121,6 +121,16 @@ struct RaftRecover: AsyncParsableCommand {
         let refusing = (server.situation.own?.members ?? []).filter {
             server.situation.survey.refusing.contains($0.address)
         }
+        if !refusing.isEmpty, !self.force,
+            refusing.allSatisfy({ server.situation.survey.outdated.contains($0.address) })
+        {
+            throw CommandFailure(
+                """
+                Error! Other servers run, but have missed a new key or a recovery: \(refusing.map(\.name).joined(separator: ", ")). \
+                Nothing was changed.
+                With a new join token they may bring the quorum back: serai doctor says how. To go on without them, use -force.
+                """)
+        }
         if !refusing.isEmpty, !self.force {
             throw CommandFailure(
                 """
@@ -188,6 +198,7 @@ struct RaftRejoin: AsyncParsableCommand {
             """)
 
     @Option(name: .customLong("data-dir"), help: "The server's data directory.") var directory: String
+    @Flag(name: .customLong("force"), help: "Go on even if no server of the recovery answers.") var force: Bool = false
     @Option(name: .customLong("format"), help: .init("pretty or json.", valueName: "form"))
     var format: OutputFormat = .pretty
 
@@ -199,7 +210,7 @@ struct RaftRejoin: AsyncParsableCommand {
                     + "server, let it reach the recovered one, and try again. If the cluster's key was replaced since, it needs a new "
                     + "join token first: its log says how.")
         }
-        try await server.demandRecovery()
+        try await server.demandRecovery(mustAnswer: !self.force)
         let path = try await server.putLogAside()
         if self.format == .json { return Output.line(try JSONText.of(["OldLog": path])) }
         Output.line(

@@ -158,7 +158,8 @@ struct RemainingServer {
     }
 
     /// Throws if the server that has made the newest recovery has gone back to its log from before.
-    func demandRecovery() async throws {
+    /// - Parameter mustAnswer: true to throw also if no server of that recovery answers. This log may then be the last one.
+    func demandRecovery(mustAnswer: Bool) async throws {
         try await Self.working(in: self.directory) {
             let credentials: NodeCredentials = try self.credentials()
             let files: GenerationFiles = GenerationFiles(in: self.directory)
@@ -168,13 +169,28 @@ struct RemainingServer {
             if newest.survivor.id != credentials.identity.nodeID {
                 let gate: GenerationGate = GenerationGate(follows: false)
                 let survey: Survey = try await self.survey(of: [newest.survivor.address], as: credentials, gate)
-                guard !survey.outdated.isEmpty, gate.newest == newest else { return }
+                guard !survey.outdated.isEmpty, gate.newest == newest else {
+                    if mustAnswer { try await self.demandServer(of: newest, as: credentials) }
+                    return
+                }
             }
             throw CommandFailure(
                 "Error! The recovery on \(newest.survivor.name) was undone, so there is nothing to join. Nothing was changed. A node "
                     + "has kept its file DATA/generation. Stop all servers and client agents, remove that file on each, and start them."
             )
         }
+    }
+
+    private func demandServer(of generation: Generation, as credentials: NodeCredentials) async throws {
+        let addresses: [String] = ([generation.survivor] + generation.former).map(\.address)
+        let survey: Survey = try await self.survey(of: addresses, as: credentials, GenerationGate(newest: generation))
+        guard survey.servers.isEmpty, survey.refusing == survey.outdated else { return }
+        throw CommandFailure(
+            """
+            Error! No server answers that goes on from \(generation), so this log may be the last one. Nothing was changed.
+            Start \(generation.survivor.name), and try again. If that cluster runs at other addresses, use -force.
+            If it is lost, stop all servers, and run serai operator raft recover with -force on one of them.
+            """)
     }
 
     private func survey(of addresses: [String], as credentials: NodeCredentials, _ gate: GenerationGate) async throws

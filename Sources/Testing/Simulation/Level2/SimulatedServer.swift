@@ -69,6 +69,7 @@ final class SimulatedServer: @unchecked Sendable {
             surroundings: time.surroundings)
         PendingRequests.publish(replica, to: self.published, watches: self.watches)
         if world.level == 3 { self.serveAgents() }
+        if world.level == 3, ExpiringRows.isUsed(with: world.seed) { self.startJobs() }
     }
 
     /// The process has ended. Everything that still waits is released, but nobody gets an answer.

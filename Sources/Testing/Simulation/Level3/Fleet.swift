@@ -34,6 +34,8 @@ final class Fleet: @unchecked Sendable {
     private var lastEvent: Int = 0
     /// The time until which each link is cut.
     private var cuts: [Link: UInt64] = [:]
+    private var expiring = ExpiringRows()
+    private var troubledAt: UInt64 = 0
     private var lastValue: UInt32 = 0
     private var backup: Registry = Registry()
     /// The time from which the operator tries to restore the backup.
@@ -60,6 +62,7 @@ final class Fleet: @unchecked Sendable {
         (self.world, self.wantsNewServers, self.lastLook) = (world, false, (nil, 0))
         world.fleet = self
         self.state.beginAnew(at: world.now)
+        _ = self.expiring.note(self.state.registry, isReplaced: true, at: world.now)
         self.restoresAt = world.now + self.random.within(0...10 * Self.second)
         for (number, event) in self.due.sorted(by: { $0.key < $1.key }) {
             world.schedule(.fleet(number), at: event.time)
@@ -140,6 +143,9 @@ final class Fleet: @unchecked Sendable {
             return self.fail("I5", "entry \(entry.index) can't be applied: \(error)")
         }
         self.world.tally.writes += 1
+        if let id = self.expiring.note(self.state.registry, isReplaced: isRestored, at: self.now) {
+            self.fail("I35", "\(id) was removed although it was not over")
+        }
         if isRestored { return self.restoresAt = nil }
         for agent in self.agents where before[agent.number] == true && self.isAlive(agent.number) == false {
             agent.hasExpired()
@@ -156,6 +162,10 @@ final class Fleet: @unchecked Sendable {
             majority.count < slots.count || leader != self.lastLook.leader
             || self.now < self.state.beganAt + 2 * Self.lookGap
         if leader != self.lastLook.leader || slots.contains(where: self.isPaused) { self.disturbances.append(self.now) }
+        if isTroubled { self.troubledAt = self.now }
+        if let id = self.expiring.overdue(at: self.now, troubledAt: self.troubledAt) {
+            self.fail("I35", "\(id) is long over, and still there")
+        }
         self.lastLook = (leader, self.world.invariants.committed)
         for agent in self.agents {
             let reached: [Int] = slots.filter { slot in
@@ -202,6 +212,9 @@ final class Fleet: @unchecked Sendable {
             return command
         }
         if self.restoresAt ?? .max <= self.now { return self.restoring() }
+        if ExpiringRows.isUsed(with: self.world.seed), self.random.chance(0.2) {
+            return self.expiring.nextCommand(at: self.now, &self.random)
+        }
         // One token stays as it is for long, like that of DNS.
         let isSteady: Bool = !SimulatedTokens.isAllowed(0, in: self.state.registry)
         if isSteady, self.random.chance(0.5) { return Subject.token(0).command(self.random.chance(0.5) ? 1 : 3) }

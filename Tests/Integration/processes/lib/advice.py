@@ -75,10 +75,11 @@ def obey(node: Node, request: str) -> None:
     if request == "set-ntp true":
         set_clock(node, 0)
         return
-    assert request in ("start serai", "restart serai"), request
-    if request == "restart serai":
+    assert request in ("start serai", "stop serai", "restart serai"), request
+    if request != "start serai":
         node.kill()
-    node.start(wait=False)
+    if request != "stop serai":
+        node.start(wait=False)
 
 
 def prepare(

@@ -1,0 +1,40 @@
+import Certificates
+import Protocol
+import Testing
+import Transport
+
+@Suite(.oneAtATime) struct CopyTests {
+    private func process() -> IdentityGuard { IdentityGuard(host: "host", advice: "") }
+
+    private func isAccepted(_ client: TestClient, by server: TestServer) async -> Bool {
+        var request = PeerRequest()
+        request.http.method = "GET"
+        return (try? await client.pool.connection(to: server.address).call(request, timeout: .seconds(30))) != nil
+    }
+
+    @Test(arguments: [NodeRole.server, .agent]) func aQuickRestartIsNoCopy(role: NodeRole) async throws {
+        let cluster = try TestCluster()
+        let server = try await TestServer(cluster, identities: self.process())
+        let credentials = try cluster.credentials(role, "node", 2)
+        for _ in 0..<50 {
+            let client = try TestClient(credentials, identities: self.process())
+            #expect(await self.isAccepted(client, by: server))
+            client.pool.shutdown()
+        }
+        await server.stop()
+    }
+
+    @Test func aNodeHasAtMost32Connections() async throws {
+        let (cluster, own) = (try TestCluster(), self.process())
+        let server = try await TestServer(cluster, identities: self.process())
+        let credentials = try cluster.credentials(.agent, "node", 2)
+        let clients = try (0...32).map { _ in try TestClient(credentials, identities: own) }
+        for (number, client) in clients.enumerated() {
+            let isAccepted = await self.isAccepted(client, by: server)
+            #expect(isAccepted == (number < 32))
+        }
+        #expect(own.refusal == nil)
+        for client in clients { client.pool.shutdown() }
+        await server.stop()
+    }
+}
