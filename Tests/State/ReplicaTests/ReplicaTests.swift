@@ -374,7 +374,7 @@ import Units
         #expect(cluster.snapshots.count == 1)
     }
 
-    @Test func serversCompareTheirStateThroughTheLogAndOneThatDiffersStops() {
+    @Test func serversCompareTheirStateThroughTheLogAndOneThatDiffersStops() throws {
         let cluster = ReplicaCluster(servers: 3)
         cluster.electLeader()
         cluster.run(milliseconds: 500)
@@ -385,6 +385,11 @@ import Units
             if number == 700 { cluster.flip(odd) }
             cluster.propose(cluster.put("k\(number % 50)", "\(number)"))
         }
+        let (index, hash) = try #require(cluster.leaderRegistry.latestRememberedHash)
+        var command = LogCommand()
+        (command.stateHash.atIndex, command.stateHash.hash) = (index.rawValue, .init(hash))
+        #expect(cluster.halts.isEmpty)
+        cluster.propose(command)
         cluster.run(milliseconds: 1000)
         #expect(cluster.halts.count == 1)
     }
