@@ -13,7 +13,8 @@ extension AcceptorHandler {
         let loop: any EventLoop = context.eventLoop
         let bound = NIOLoopBound(self, eventLoop: loop)
         let peer = IdentityGuard.Connection(
-            node: identity, process: hello.process, ping: { loop.flatSubmit { bound.value.ping(on: loop) } },
+            node: identity, holder: self.holder(of: identity), process: hello.process,
+            ping: { loop.flatSubmit { bound.value.ping(on: loop) } },
             refuse: { refusal in loop.execute { bound.value.refuse(identity, refusal) } })
         if identity.nodeID == self.surroundings.security.identity.nodeID {
             guard let refusal = identities.refusal(ofTwin: peer) else { return self.accept(hello, identity, context) }
@@ -28,9 +29,15 @@ extension AcceptorHandler {
         }
     }
 
+    /// Empty servers certify any key under any id. An agent with another key is no copy, and must not push out the owner of the id.
+    func holder(of peer: NodeIdentity) -> NodeID {
+        guard peer.role == .agent, let key = self.verified.chain?.key else { return peer.nodeID }
+        return NodeID(SplitMix64.scrambled(peer.nodeID.rawValue ^ key.nodeID.rawValue) &+ peer.nodeID.rawValue)
+    }
+
     private func accept(_ hello: PeerHello, of peer: IdentityGuard.Connection) {
         guard let context = self.context else { return }
-        if self.surroundings.local.identities?.isFull(for: peer.node.nodeID) == true {
+        if self.surroundings.local.identities?.isFull(for: peer.holder) == true {
             return self.refuse(
                 peer.node, NodeRefusal(.unable, "this server has too many connections of \(peer.node.name)"))
         }

@@ -38,7 +38,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     }
 
     let surroundings: Surroundings
-    private let verified: VerifiedPeer
+    let verified: VerifiedPeer
     let number: UInt64
     let liveness: Liveness
     var pings = Pings()
@@ -165,7 +165,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.context = nil
         for ping in self.pings.takeAll() { ping.succeed(false) }
         if case .ready(let peer) = phase {
-            self.surroundings.local.identities?.remove(self.number, of: peer.identity.nodeID)
+            self.surroundings.local.identities?.remove(self.number, of: self.holder(of: peer.identity))
             self.logger.debug("connection closed")
             self.surroundings.handler.peerDown(peer)
         }
@@ -350,7 +350,9 @@ final class AcceptorHandler: ChannelInboundHandler {
         case .cancel: self.replies?.cancel(frame.call)
         case .hello: self.turnAway("a second greeting arrived", context)
         case .reconnect: break
-        case .ping(let number): self.pings.take(number)?.succeed(true)
+        case .ping(let number):
+            self.pings.take(number)?.succeed(
+                peer.identity.role == .server || self.surroundings.security.complaint(aboutKeyOf: self.verified) == nil)
         case .response: self.turnAway("an answer arrived, but no request was sent", context)
         case nil:
             // The frame comes from a newer version. Ignore one-way frames, but answer calls.

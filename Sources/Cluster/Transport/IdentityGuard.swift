@@ -17,6 +17,8 @@ public final class IdentityGuard: Sendable {
     /// One accepted connection.
     struct Connection: Sendable {
         let node: NodeIdentity
+        /// The same for a node and its copies: see `AcceptorHandler.holder(of:)`.
+        let holder: NodeID
         let process: PeerProcess
         let greeted: NIODeadline = .now()
         /// Closes the connection if no response comes in time. A peer that lives connects again, and is then compared once more.
@@ -116,7 +118,7 @@ public final class IdentityGuard: Sendable {
     /// A new client agent waits, because its original may use another server. A change of servers must not wait for a silent one.
     func mustWait(_ peer: Connection) -> Bool {
         peer.node.role == .agent && peer.process.acceptedMs == 0
-            || self.knowsSenior(of: peer.process, as: peer.node.nodeID)
+            || self.knowsSenior(of: peer.process, as: peer.holder)
     }
 
     /// Decides about a peer with this server's own id. A copy calls its former address when it starts.
@@ -136,8 +138,8 @@ public final class IdentityGuard: Sendable {
     func add(_ peer: Connection, number: UInt64) {
         self.noteAccepted()
         let isKnown: Bool = self.state.withLock { state in
-            defer { state.connections[peer.node.nodeID, default: [:]][number] = peer }
-            return state.connections[peer.node.nodeID]?.values.contains { $0.process.id == peer.process.id } == true
+            defer { state.connections[peer.holder, default: [:]][number] = peer }
+            return state.connections[peer.holder]?.values.contains { $0.process.id == peer.process.id } == true
         }
         if !isKnown { self.compareLater(peer, wakesJuniors: true) }
     }
@@ -160,7 +162,7 @@ public final class IdentityGuard: Sendable {
     /// Nil if no senior of the peer answers.
     func compare(_ peer: Connection, acceptedMs: UInt64, wakesJuniors: Bool) async -> NodeRefusal? {
         let question: PeerOriginalQuestion = .with {
-            ($0.nodeID, $0.process, $0.wakesJuniors) = (peer.node.nodeID.rawValue, peer.process, wakesJuniors)
+            ($0.nodeID, $0.process, $0.wakesJuniors) = (peer.holder.rawValue, peer.process, wakesJuniors)
             $0.process.acceptedMs = acceptedMs
         }
         // Each server has connections from all others.

@@ -24,6 +24,17 @@ import Transport
         await server.stop()
     }
 
+    @Test func anotherKeyWithTheSameIDKeepsNoAgentOut() async throws {
+        let cluster = try TestCluster()
+        let server = try await TestServer(cluster, identities: self.process())
+        let clients = try (0..<2).map { _ in
+            try TestClient(cluster.credentials(.agent, "node", 2), identities: self.process())
+        }
+        for client in clients + clients { #expect(await self.isAccepted(client, by: server)) }
+        for client in clients { client.pool.shutdown() }
+        await server.stop()
+    }
+
     @Test func aNodeHasAtMost32Connections() async throws {
         let (cluster, own) = (try TestCluster(), self.process())
         let server = try await TestServer(cluster, identities: self.process())
