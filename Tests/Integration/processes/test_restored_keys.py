@@ -25,7 +25,7 @@ def test_a_second_key_from_before_a_restore_is_refused_also_right_after_a_restar
         eventually(lambda: server.get(f"/v1/catalog/node/{agent.name}")["Node"]["Address"] == agent.host)
         agent.kill()
         server.kill()
-        server.start()
         refusals = len(server.logged(FOREIGN))
+        server.start()
         eventually(lambda: len(server.logged(FOREIGN)) > refusals)
         assert server.get(f"/v1/catalog/node/{agent.name}")["Node"]["Address"] == agent.host
