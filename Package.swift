@@ -461,7 +461,7 @@ let modules: [Module] = [
             "Units", "APIModel", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "FaultDisk",
             "Transport", "ClusterAPI", "Authentication", "Views", "NodeParts", "Server", "AgentLink", "LocalAgent",
             "HTTPAPI", "ACLRoutes",
-            "Linearizability", "RaftInvariants", "Leases", "Certificates",
+            "Linearizability", "RaftInvariants", "Leases", "Certificates", "Admission", "RaftRecovery",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
     Module(

@@ -32,16 +32,16 @@ extension ServerAPI {
     ///
     /// A server may have died a moment ago, so only responses after this call count. That takes one heartbeat, and 3 s for
     /// a refusal.
-    public func obstacle(toRemoving ids: [NodeID]) async -> String? {
+    public func obstacle(toRemoving ids: [NodeID], in surroundings: ClusterSurroundings = .process) async -> String? {
         guard let first = await self.leaderStatus() else {
             return "no leader has said which servers are healthy: try again"
         }
-        let began: Instant = SystemClock.now()
+        let began: Instant = surroundings.now()
         var obstacle: String? = ServerRemoval.obstacle(to: ids, among: ServerHealth.all(first), silence: .zero)
         if first.progress.count == 1 { return obstacle }
-        while obstacle != nil, SystemClock.now().since(began) < .seconds(3), !Task.isCancelled {
-            try? await Task.sleep(nanoseconds: 25_000_000)
-            let waited: Nanoseconds = SystemClock.now().since(began)
+        while obstacle != nil, surroundings.now().since(began) < .seconds(3) {
+            guard (try? await surroundings.pause(.milliseconds(25))) != nil else { break }
+            let waited: Nanoseconds = surroundings.now().since(began)
             guard var status = await self.leaderStatus() else { continue }
             // A change that is under way ends first.
             status.configuration.outgoing = []

@@ -10,6 +10,8 @@ public struct KeyHash: Sendable, Hashable {
 
     init(_ key: PublicKey) { self.bytes = publicKeyHash(key) }
 
+    public init(hashing bytes: [UInt8]) { self.bytes = SHA256.hash(bytes).bytes }
+
     /// Nil if the PKCS #10 request is malformed. Its signature is not checked.
     public init?(inRequest der: [UInt8]) {
         guard let request = try? CertificateRequest(der: der) else { return nil }

@@ -87,20 +87,4 @@ extension Server {
             "nothing was restored: each server needs \(Words.size(needed)) of free disk space, but \(Words.list(small)). "
                 + "Free space there, and try again")
     }
-
-    func statusOfOthers(_ question: PeerStatus, timeout: Nanoseconds) async -> [(
-        member: Member, status: PeerStatusAnswer
-    )] {
-        let members: [Member] = self.loop.published.withLock { $0.configuration.allMembers }
-        return await withTaskGroup(of: (member: Member, status: PeerStatusAnswer)?.self) { group in
-            for member in members where member.id != self.nodeID {
-                group.addTask {
-                    await self.call(.with { $0.status = question }, of: member, timeout: timeout).map {
-                        (member, $0.status)
-                    }
-                }
-            }
-            return await group.reduce(into: []) { if let answer = $1 { $0.append(answer) } }
-        }
-    }
 }

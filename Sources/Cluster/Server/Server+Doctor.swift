@@ -31,7 +31,7 @@ extension Server {
         (standing.isQuarantined, standing.damage) = (published.isQuarantined, self.damageAtStart)
         standing.damagedSnapshot = self.snapshotLoop.watch.damage
         if self.life.withLock({ $0.hasLostWrites }) { standing.hasLostWrites = true }
-        if self.loop.conflict.withLock({ $0 != nil }) { standing.hasConflict = true }
+        if published.conflict != nil { standing.hasConflict = true }
         standing.damagedLog = self.storageLoop.watch.damage
         (standing.folder, standing.isFull) = (self.settings.dataDirectory, self.fullFolder != nil)
         standing.rolledBack = published.lostEntries.filter {

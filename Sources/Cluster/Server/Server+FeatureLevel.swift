@@ -28,7 +28,7 @@ extension Server {
 
     /// On the leader: raises the level to the highest one that all members support. Members must introduce themselves first.
     /// Success means only that the cluster has documents. Who needs a higher level must read it afterwards.
-    func raiseFeatureLevel(within time: Nanoseconds) async -> PeerResponse {
+    public func raiseFeatureLevel(within time: Nanoseconds) async -> PeerResponse {
         let end = SystemClock.now() + time
         repeat {
             let present = self.loop.published.withLock { $0.registry.featureLevel }

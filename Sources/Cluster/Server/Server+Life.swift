@@ -259,16 +259,6 @@ extension Server {
 
     public var isStopping: Bool { self.life.withLock { $0.isStopping } }
 
-    /// Transfers the leadership to another voter, if this server is the leader and there is one. Requests are still served.
-    public func handOver() async {
-        let published = self.loop.published.withLock { ($0.isLeader, $0.configuration) }
-        guard published.0, published.1.voters.count > 1 else { return }
-        let reason = await self.administerHere(.transfer(to: nil), timeout: .seconds(3))
-        if let reason {
-            self.logger.warning("leadership could not be handed over", metadata: ["reason": "\(reason)"])
-        }
-    }
-
     /// Sends the agents with a lease at this server to other servers, while their requests are still served. Returns
     /// when all have gone, or after the time that they need to notice.
     public func dismissAgents() async {

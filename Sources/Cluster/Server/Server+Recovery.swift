@@ -92,8 +92,4 @@ extension Server {
         return Remarks(findings: [finding], notes: [])
     }
 
-    func surveyOthers() async -> Survey {
-        let others = self.currentConfiguration.allMembers.filter { $0.id != self.nodeID }
-        return await Survey(of: others.map(\.address), through: self.pool)
-    }
 }

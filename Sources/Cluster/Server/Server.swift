@@ -37,7 +37,7 @@ public final class Server: Sendable {
     let pool: PeerPool
     public let surroundings = ClusterSurroundings.process
     public let requests: RequestTracker
-    let observations: Autopilot.Observations = Autopilot.Observations()
+    public let observations = PeerObservations()
     let forwarded = ForwardedWrites<PeerConnection>()
     public let watches: WatchHub
     public let viewCache: ViewCache = ViewCache()

@@ -16,7 +16,7 @@ extension AcceptorHandler {
             node: identity, holder: self.holder(of: identity), process: hello.process,
             ping: { loop.flatSubmit { bound.value.ping(on: loop) } },
             refuse: { refusal in loop.execute { bound.value.refuse(identity, refusal) } })
-        if identity.nodeID == self.surroundings.security.identity.nodeID {
+        if identity.role == .server, identity.nodeID == self.surroundings.security.identity.nodeID {
             guard let refusal = identities.refusal(ofTwin: peer) else { return self.accept(hello, identity, context) }
             return self.refuse(identity, refusal)
         }
@@ -32,7 +32,7 @@ extension AcceptorHandler {
     /// Empty servers certify any key under any id. An agent with another key is no copy, and must not push out the owner of the id.
     func holder(of peer: NodeIdentity) -> NodeID {
         guard peer.role == .agent, let key = self.verified.chain?.key else { return peer.nodeID }
-        return NodeID(SplitMix64.scrambled(peer.nodeID.rawValue ^ key.nodeID.rawValue) &+ peer.nodeID.rawValue)
+        return KeyHash(hashing: key.bytes + peer.nodeID.uuid.utf8).nodeID
     }
 
     private func accept(_ hello: PeerHello, of peer: IdentityGuard.Connection) {

@@ -54,7 +54,7 @@ enum Greeting {
         }
         if hello.rpcAddress.utf8.count > 300 || hello.datacenter.utf8.count > 128 || hello.process.host.utf8.count > 300
         {
-            return "rpc address or datacenter is too long"
+            return "rpc address, host or datacenter is too long"
         }
         return nil
     }

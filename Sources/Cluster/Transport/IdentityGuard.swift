@@ -47,6 +47,7 @@ public final class IdentityGuard: Sendable {
         var connections: [NodeID: [UInt64: Connection]] = [:]
         var copies: [Connection] = []
         var search: Search?
+        var nextNotice: NIODeadline = .distantPast
         var pingObserver: (@Sendable () -> Void)?
     }
 
@@ -82,12 +83,19 @@ public final class IdentityGuard: Sendable {
         }
     }
 
-    /// `observer` is called on an event loop when a server has met a copy of this node.
+    /// `observer` is called on an event loop when a server has met a copy of this node, at most once a second.
     public func observePings(_ observer: @escaping @Sendable () -> Void) {
         self.state.withLock { $0.pingObserver = observer }
     }
 
-    func notePing() { self.state.withLock { $0.pingObserver }?() }
+    func notePing() {
+        let observer: (@Sendable () -> Void)? = self.state.withLock { state in
+            guard state.nextNotice <= .now() else { return nil }
+            state.nextNotice = .now() + .seconds(1)
+            return state.pingObserver
+        }
+        observer?()
+    }
 
     func noteAccepted() { self.state.withLock { $0.acceptedAt = $0.acceptedAt ?? .now() } }
 

@@ -9,6 +9,8 @@ public struct Log: Sendable {
     public private(set) var lastIndex: LogIndex
     public private(set) var termBeforeFirst: Term
     private var runs: [RestoredState.TermRun]
+    /// The last compacted runs that skipped terms. They are only in memory.
+    private(set) var compactedGaps: [RestoredState.TermRun] = []
     /// The newest entries, without gaps, up to `lastIndex`.
     private var cache: Deque<Entry>
     private var cachedBytes: Int
@@ -87,6 +89,10 @@ public struct Log: Sendable {
     /// The entries up to `index` have been deleted from disk.
     public mutating func compact(through index: LogIndex) {
         guard index >= self.firstIndex, let term = self.term(at: index) else { return }
+        for run in self.runs where run.first <= index && self.term(at: run.first.previous)?.next ?? run.term < run.term
+        {
+            self.compactedGaps = self.compactedGaps.suffix(15) + [run]
+        }
         self.termBeforeFirst = term
         self.firstIndex = index.next
         let keep = self.run(of: index)

@@ -6,7 +6,8 @@ extension RaftNode {
     /// that time.
     func hasLease(at now: Instant) -> Bool {
         if case .leader = self.state { return true }
-        return self.leader != nil && now.since(self.lastLeaderContact) < self.settings.electionTimeoutMin
+        return (self.leader != nil || self.shunsLeader)
+            && now.since(self.lastLeaderContact) < self.settings.electionTimeoutMin
     }
 
     private func mayCampaign(at now: Instant) -> Bool {
@@ -41,14 +42,13 @@ extension RaftNode {
     private mutating func leaveRole(at now: Instant) {
         if case .leader(let leader) = self.state {
             self.dismiss(leader)
-            self.lastLeaderContact = now
             // Another leader may have committed entries since a majority has last answered.
             let heard: [Instant] = self.configuration.voters
                 .map { voter in leader.peers.first { $0.id == voter.id }?.progress.lastContact ?? now }.sorted()
             self.committedAt = heard.isEmpty ? now : heard[(heard.count - 1) / 2]
             self.awaitedCommit = nil
+            self.noteLeaderContact(at: now, after: self.committedAt)
         }
-        if case .follower = self.state { return }
     }
 
     private mutating func becomeLeader(at now: Instant) {
@@ -65,7 +65,7 @@ extension RaftNode {
         }
         leader.uncommittedBytes = self.log.commandBytes(above: self.commitIndex, through: self.log.lastIndex)
         self.state = .leader(leader)
-        self.lastLeaderContact = now
+        self.noteLeaderContact(at: now, after: self.lastLeaderContact)
         self.failedElections = 0
         self.note(leader: self.id)
         self.trace(.becameLeader(term: self.term))
@@ -114,7 +114,7 @@ extension RaftNode {
             self.role == (transfer ? .follower : .preCandidate), "election after term \(self.term) from the wrong role")
         invariant(self.configuration.isVoter(self.id), "no voter in the configuration at \(self.configurationIndex)")
         invariant(!self.hasFollowerReads, "reads wait at the election after term \(self.term)")
-        self.set(term: self.term.next, vote: self.id)
+        self.set(term: self.unusedTerm(at: now), vote: self.id)
         self.note(leader: nil)
         self.state = .candidate(CandidateState(votes: [], isTransfer: transfer, ownVoteBatch: self.nextBatch))
         self.electionDeadline = now + self.waitForResult()
@@ -227,6 +227,8 @@ extension RaftNode {
             self.trace(.ignored("message from \(message.from) to \(message.to)"))
             return
         }
+        if case .voteRequest = message.body, self.shuns(candidate: message.from, at: now) { return }
+        self.stepDownIfSuspended(at: now)
         if message.term > self.term {
             guard self.adoptTerm(of: message, at: now) else { return }
         } else if message.term < self.term {

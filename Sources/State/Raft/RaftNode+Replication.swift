@@ -175,6 +175,7 @@ extension RaftNode {
 
     mutating func receiveAppend(_ append: Message.Append, from peer: NodeID, at now: Instant) {
         self.heard(from: peer, at: now)
+        if self.shunsLeader { return }
         defer { self.noteProgress(towards: append.commit, at: now) }
         if append.knowsQuarantine { self.healQuarantine(by: append.commit) }
         // While a snapshot is being loaded, the server appends nothing but still answers the heartbeats that accompany
@@ -184,7 +185,9 @@ extension RaftNode {
             self.trace(.ignored("malformed append from \(peer)"))
             return
         }
-        if let index = self.firstContradiction(in: append) { return self.reportContradiction(at: index, by: peer) }
+        if let index = self.firstContradiction(in: append) {
+            return self.reportContradiction(at: index, by: peer, at: now)
+        }
         var previous = append.previousIndex
         var entries = append.entries[...]
         // Committed entries equal the leader's. Skip them, because they may have been compacted.
@@ -245,10 +248,11 @@ extension RaftNode {
     /// The leader of this term is alive.
     mutating func heard(from leader: NodeID, at now: Instant) {
         invariant(self.role != .leader, "two leaders in term \(self.term): \(self.id) and \(leader)")
-        if self.role != .follower || self.leader != leader {
-            self.becomeFollower(term: self.term, leader: leader, at: now)
+        let followed: NodeID? = self.shunsLeader ? nil : leader
+        if self.role != .follower || self.leader != followed {
+            self.becomeFollower(term: self.term, leader: followed, at: now)
         }
-        self.lastLeaderContact = now
+        self.noteLeaderContact(at: now, after: self.lastLeaderContact)
         self.failedElections = 0
         self.electionDeadline = now + self.randomElectionTimeout()
     }

@@ -51,6 +51,7 @@ extension RaftNode {
             return
         }
         self.setAsked(of: peer, offset: offset, at: now)
+        if offset == 0 { self.sendCompactedGaps(to: peer) }
         let chunk = Message.SnapshotChunk(meta: meta, offset: offset, data: data, checksum: checksum, isLast: isLast)
         self.send(.snapshotChunk(chunk), to: peer, after: .nothing)
     }
@@ -100,8 +101,9 @@ extension RaftNode {
 
     mutating func receiveSnapshotChunk(_ chunk: Message.SnapshotChunk, from peer: NodeID, at now: Instant) {
         self.heard(from: peer, at: now)
+        if self.shunsLeader { return }
         if self.contradictsCommitted(chunk.meta.index, term: chunk.meta.term) {
-            return self.reportContradiction(at: chunk.meta.index, by: peer)
+            return self.reportContradiction(at: chunk.meta.index, by: peer, at: now)
         }
         if chunk.meta.index <= self.commitIndex {
             self.answerSnapshot(chunk.meta.index, nextOffset: 0, installed: true, to: peer)
@@ -115,7 +117,7 @@ extension RaftNode {
         // A candidate could win the election while its log is being replaced, so only followers continue. A leader will
         // send the chunk again.
         guard case .follower = self.state else { return }
-        guard self.installing == nil, meta.index > self.commitIndex else { return }
+        guard self.installing == nil, meta.index > self.commitIndex, !self.shunsLeader else { return }
         if nextOffset >= meta.totalBytes {
             // Write the entries of the current round first. After the log has been replaced, they would be in the wrong place.
             self.emitBatch(at: now)

@@ -65,6 +65,10 @@ public struct RaftNode: Sendable {
     /// The term and the commit index of the leader's first message that showed that it knows about the quarantine.
     var healing: (term: Term, commit: LogIndex)?
     var isDiskFull = false
+    /// While this is set, the state of this server may be from a lost past.
+    public internal(set) var conflict: LogConflict?
+    /// The leaders that have contradicted this server since its last commit.
+    var rivals: [NodeID] = []
 
     // Durability: the content of the next batch, the batches on their way to disk, and the messages that wait for them.
     var pending = PendingBatch()
@@ -77,6 +81,9 @@ public struct RaftNode: Sendable {
     /// The elections in which this server has voted since it last knew a leader.
     var failedElections: Int = 0
     public internal(set) var lastLeaderContact: Instant
+    /// From then until `lastLeaderContact`, this server was never without a leader for long.
+    var contactSince: Instant?
+    var tickedAt: Instant
     /// The last moment of which this server has all commits, as far as a leader has told. A follower can hear its leader and
     /// still fall behind, for example with a full disk. Not kept up while this server leads.
     var committedAt: Instant
@@ -111,7 +118,7 @@ public struct RaftNode: Sendable {
         self.restoredCommit = restored.quarantinedUntil == nil ? min(restored.commitHint, restored.lastIndex) : .zero
         self.quarantinedUntil = restored.quarantinedUntil
         (self.committedAt, self.caughtUpAt) = (now, now)
-        self.electionDeadline = now
+        (self.electionDeadline, self.tickedAt) = (now, now)
         self.lastLeaderContact = now
         self.nextContext = 0
         self.nextContext = self.random.next() >> 1
@@ -230,6 +237,7 @@ public struct RaftNode: Sendable {
         if case .leader = self.state { self.replicate(at: now) }
         self.emitBatch(at: now)
         self.emitApply()
+        self.endConflictIfContinued()
         if case .leader = self.state { self.stepDownIfRemoved(at: now) }
         if self.handedIndex >= self.commitIndex { self.caughtUpAt = self.committedAt }
         self.log.trimCache(
@@ -246,6 +254,7 @@ public struct RaftNode: Sendable {
     }
 
     private mutating func tick(at now: Instant) {
+        self.tickedAt = now
         switch self.state {
         case .leader: self.leaderTick(at: now)
         case .follower, .preCandidate, .candidate:

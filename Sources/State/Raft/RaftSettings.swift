@@ -29,6 +29,8 @@ public struct RaftSettings: Sendable, Equatable {
     /// The largest number of entries that a learner may lag behind to be promoted.
     public var promotionLagMax: Int = 1024
     public var readsPendingMax: Int = 65_536
+    /// A candidate that may have missed elections skips fewer terms than this. With 0, terms have no gaps.
+    public var termGapMax: UInt64 = 1 << 20
 
     public init() {}
 

@@ -1,7 +1,7 @@
 import Raft
 import Units
 
-/// What the hashes of the servers' states at one index say about one server.
+/// The hashes of all states at one index give this verdict on one server.
 public enum HashVerdict: Sendable, Equatable {
     /// A quorum has this server's hash.
     case confirmed

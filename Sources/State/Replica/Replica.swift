@@ -240,6 +240,7 @@ public struct Replica: Sendable {
                 self.administered(token: token, reason, into: &directives)
             case .trace(let event):
                 directives.append(.trace(event))
+                if case .contradicted = event { directives.append(.publish(touched: [], everything: true)) }
             }
         }
         emitted.removeAll(keepingCapacity: true)

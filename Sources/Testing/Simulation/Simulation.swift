@@ -21,7 +21,8 @@ public enum Simulation {
         let options = options ?? SwarmOptions.drawn(from: seed, level: level)
         var world: World = World(
             seed: seed, level: level, options: options, canary: canary, traceCapacity: traceCapacity, echo: echo)
-        let outcome = level == 3 ? Self.play(agentsIn: &world) : Self.play(world)
+        let outcome =
+            level == 3 ? Self.play(agentsIn: &world) : level == 4 ? Self.play(pastsIn: world) : Self.play(world)
         world.end()
         world.tally.virtualNanoseconds = world.now
         world.tally.locks = world.oracle.sessions.acquisitions
@@ -129,11 +130,12 @@ public enum Simulation {
         }
     }
 
-    private static func describe(_ world: World) -> String {
+    static func describe(_ world: World) -> String {
         let nodes = world.nodes.map { node in
             let status = node.status
             let quarantine = world.invariants.subjects[node.slot].quarantine.map { " quarantined until \($0)" } ?? ""
-            return "s\(node.slot) \(node.isUp ? "\(status.role)" : "down") term \(status.term) last \(status.last)"
+            return
+                "s\(node.slot) (\(node.id.rawValue)) \(node.isUp ? "\(status.role)" : "down") term \(status.term) last \(status.last)"
                 + " commit \(status.commit) applied \(node.appliedIndex)\(quarantine)"
         }
         let voters = world.leader.map { world.nodes[$0].configuration.allMembers.map { "\($0.id.rawValue)" } } ?? []

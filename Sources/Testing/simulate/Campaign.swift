@@ -84,7 +84,7 @@ final class Campaign: Sendable {
             "--worker", "--from", "\(stretch.lowerBound)", "--seeds", "\(stretch.count)", "--level",
             "\(self.command.level)",
             "--share-l1", "\(self.command.shareLevelOne)", "--share-l2", "\(self.command.shareLevelTwo)",
-            "--share-l3", "\(self.command.shareLevelThree)",
+            "--share-l3", "\(self.command.shareLevelThree)", "--share-l4", "\(self.command.shareLevelFour)",
         ]
         if self.command.canary { arguments.append("--canary") }
         guard let child = Child(arguments: arguments) else {

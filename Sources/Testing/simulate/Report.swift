@@ -80,19 +80,20 @@ struct Report {
         if self.command.canary, !self.runs.contains(where: { self.command.hasCanary($0.seed) }) {
             complaints.append("no canary among these seeds")
         }
-        // Level 3 has other faults and no clients of keys.
-        let (ofAgents, runs): ([WorkerLine.Ended], [WorkerLine.Ended]) = (
-            self.runs.filter { $0.level == 3 }, self.runs.filter { $0.level < 3 }
-        )
-        for (fault, count) in zip(SwarmOptions.Fault.allCases, self.total.faults)
-        where count == 0 && ofAgents.count >= 100 && SwarmOptions.Fault.onlyLevelThree.contains(fault) {
-            complaints.append("the fault \(fault.rawValue) never happened")
+        // Levels 3 and 4 have other faults and other clients.
+        let runs: [WorkerLine.Ended] = self.runs.filter { $0.level < 3 }
+        for (level, faults) in [(3, SwarmOptions.Fault.onlyLevelThree), (4, SwarmOptions.Fault.onlyLevelFour)]
+        where self.runs.count(where: { $0.level == level }) >= 100 {
+            for (fault, count) in zip(SwarmOptions.Fault.allCases, self.total.faults)
+            where count == 0 && faults.contains(fault) {
+                complaints.append("the fault \(fault.rawValue) never happened")
+            }
         }
         if runs.count >= Self.floorsApplyFrom {
             let total: Tally = runs.reduce(into: Tally()) { $0.add($1.tally) }
             let realDisks = runs.filter { $0.level >= 1 }.count
             for (fault, count) in zip(SwarmOptions.Fault.allCases, total.faults)
-            where count == 0 && !SwarmOptions.Fault.onlyLevelThree.contains(fault) {
+            where count == 0 && !SwarmOptions.Fault.aboveLevelTwo.contains(fault) {
                 if realDisks < 100, SwarmOptions.Fault.onlyLevelOne.contains(fault) { continue }
                 complaints.append("the fault \(fault.rawValue) never happened")
             }

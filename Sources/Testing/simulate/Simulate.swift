@@ -31,7 +31,8 @@ struct Simulate: ParsableCommand {
     @Option(
         help: """
             0: the Raft core on a toy disk. 1: the replica on real storage over a faulty disk, with wire frames. 2: the same \
-            with servers around it, asked through HTTP. 3: client agents with their views, leases and rights.
+            with servers around it, asked through HTTP. 3: client agents with their views, leases and rights. 4: servers whose \
+            disks go back, with their jobs.
             """)
     var level = 0
     @Option(name: .customLong("share-l1"), help: "Percent of the seeds to run at level 1 when --level is 0.")
@@ -40,6 +41,8 @@ struct Simulate: ParsableCommand {
     var shareLevelTwo = 0
     @Option(name: .customLong("share-l3"), help: "Percent of the seeds to run at level 3 when --level is 0.")
     var shareLevelThree: Int = 0
+    @Option(name: .customLong("share-l4"), help: "Percent of the seeds to run at level 4 when --level is 0.")
+    var shareLevelFour: Int = 0
     @Option(help: "Processes at a time.")
     var jobs = 2
     @Option(help: "Run this one seed and print options, the outcome and, if it fails, the end of its trace.")
@@ -79,9 +82,9 @@ struct Simulate: ParsableCommand {
         if let minutes = self.minutes, !(1...100_000).contains(minutes) {
             throw ValidationError("--minutes must be 1 to 100000")
         }
-        if !(0...3).contains(self.level) { throw ValidationError("--level must be 0 to 3") }
+        if !(0...4).contains(self.level) { throw ValidationError("--level must be 0 to 4") }
         if !self.shares.allSatisfy({ (0...100).contains($0) }) || self.shares.reduce(0, +) > 100 {
-            throw ValidationError("--share-l1, --share-l2 and --share-l3 must be 0 to 100 together")
+            throw ValidationError("--share-l1 to --share-l4 must be 0 to 100 together")
         }
         if !(1...64).contains(self.jobs) { throw ValidationError("--jobs must be 1 to 64") }
         if self.tail < 0 || self.tail > 100_000 { throw ValidationError("--tail must be 0 to 100000") }
@@ -97,11 +100,11 @@ struct Simulate: ParsableCommand {
     func level(of seed: UInt64) -> Int {
         if self.level > 0 { return self.level }
         let share = Int(Digest.mixed(seed) % 100)
-        return (1...3).first { share < self.shares.prefix($0).reduce(0, +) } ?? 0
+        return (1...4).first { share < self.shares.prefix($0).reduce(0, +) } ?? 0
     }
 
     /// The shares for the levels from 1 on.
-    var shares: [Int] { [self.shareLevelOne, self.shareLevelTwo, self.shareLevelThree] }
+    var shares: [Int] { [self.shareLevelOne, self.shareLevelTwo, self.shareLevelThree, self.shareLevelFour] }
 
     func hasCanary(_ seed: UInt64) -> Bool { self.canary && Simulation.isCanary(seed) }
 

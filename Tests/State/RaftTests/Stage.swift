@@ -69,7 +69,12 @@ final class Stage {
         }
     }
 
-    var settings = RaftSettings()
+    /// Scenes name their terms.
+    var settings = {
+        var settings = RaftSettings()
+        settings.termGapMax = 0
+        return settings
+    }()
     private(set) var nodes: [UInt64: RaftNode] = [:]
     var disks: [UInt64: Disk] = [:]
     private(set) var ids: [UInt64] = []

@@ -9,8 +9,8 @@ import Transport
 import Units
 
 /// The leader removes servers that are shut out, and old records of joins. It works only after the records have changed.
-struct AdmissionKeeper: RepeatedJob {
-    let server: Server
+struct AdmissionKeeper<Ports: MemberPorts>: RepeatedJob {
+    let server: Ports
     let warnings: LogThrottle = LogThrottle()
     /// The indexes of the shut-outs and of the joins when they were last dealt with.
     var obeyed: UInt64?
@@ -29,7 +29,9 @@ struct AdmissionKeeper: RepeatedJob {
         if shutOuts != self.obeyed, await self.removeShutOutServers(view.registry) { self.obeyed = shutOuts }
         guard joins != self.counted, self.seconds.isMultiple(of: 60) else { return }
         for kind in [Join.kind, KnownToken.kind] {
-            try await self.server.remove(Ledger(view.registry).surplus(of: kind, now: .now()), of: kind)
+            try await self.server.remove(
+                Ledger(view.registry).surplus(of: kind, now: UnixSeconds(Int64(self.server.wallTime / 1_000_000_000))),
+                of: kind)
         }
         self.counted = joins
     }

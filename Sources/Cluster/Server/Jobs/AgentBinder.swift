@@ -1,15 +1,12 @@
 import Admission
-import Certificates
 import ClusterAPI
 import Protocol
 import Registry
-import Synchronization
-import Transport
 import Units
 
 /// Binds the client agents that an older version has admitted to the keys that they connect with.
-struct AgentBinder: RepeatedJob {
-    let server: Server
+struct AgentBinder<Ports: MemberPorts>: RepeatedJob {
+    let server: Ports
     /// The listener's number of greetings when all its agents were bound.
     var checked: UInt64 = 0
     /// A restore can remove bindings, and so can a recovery, which begins a term. All agents are then checked again.
@@ -18,15 +15,11 @@ struct AgentBinder: RepeatedJob {
     mutating func work() async throws {
         guard let history = self.server.currentView?.reading({ ($0.restoreIndex, $0.appliedTerm) }) else { return }
         if history != self.history { (self.history, self.checked) = (history, 0) }
-        guard let listener = self.server.life.withLock({ $0.listener }), case let count = listener.greetingCount,
-            count != self.checked, let registry = self.server.currentView?.registry, registry.hasDocuments
+        guard let (agents, count) = self.server.agents(greetedAfter: self.checked),
+            let registry = self.server.currentView?.registry, registry.hasDocuments
         else { return }
-        let ledger: Ledger = Ledger(registry)
-        let unbound: [NodeBinding] = listener.peers(greetedAfter: self.checked).compactMap { peer in
-            let node: NodeIdentity = peer.remote.identity
-            guard node.role == .agent, let key = peer.nodeKey, !ledger.isBound(node.nodeID) else { return nil }
-            return NodeBinding(id: node.nodeID, name: node.name, key: key)
-        }
+        let ledger = Ledger(registry)
+        let unbound: [NodeBinding] = agents.filter { !ledger.isBound($0.id) }
         if unbound.isEmpty {
             self.checked = count
         } else {

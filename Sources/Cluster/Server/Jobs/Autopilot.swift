@@ -6,20 +6,26 @@ import Replica
 import Synchronization
 import Units
 
+/// The leader's observations of the other servers, for the status and the metrics.
+public final class PeerObservations: Sendable {
+    let stability: Mutex<ServerStability> = Mutex(ServerStability())
+    let contactTimes = TimeSamples()
+
+    public init() {}
+}
+
 /// The leader stores the settings of autopilot, and removes dead servers after others have replaced them. See Consul's API
 /// documentation, "Operator" and "Autopilot".
-struct Autopilot: RepeatedJob {
-    /// The leader's observations of the other servers, for the status and the metrics.
-    final class Observations: Sendable {
-        let stability: Mutex<ServerStability> = Mutex(ServerStability())
-        let contactTimes: TimeSamples = TimeSamples()
-    }
-
-    let server: Server
+struct Autopilot<Ports: MemberPorts>: RepeatedJob {
+    let server: Ports
+    let configured: AutopilotSettings
+    let nodeLease: Nanoseconds
     var pause: Nanoseconds? { self.stored.document == nil ? .milliseconds(100) : nil }
 
+    private var registry: Registry { self.server.view(mustBeReady: false)?.registry ?? Registry() }
+
     private var stored: (settings: AutopilotSettings, document: Document?) {
-        AutopilotSettings.stored(in: self.server.registry)
+        AutopilotSettings.stored(in: self.registry)
     }
 
     func work() async {
@@ -27,16 +33,16 @@ struct Autopilot: RepeatedJob {
             return self.server.observations.stability.withLock { $0 = ServerStability() }
         }
         if self.stored.document == nil { await self.storeSettings() }
-        let servers: [DeadServers.Candidate] = await self.examine(at: SystemClock.now())
+        let servers: [DeadServers.Candidate] = await self.examine(at: self.server.surroundings.now())
         if let dead = DeadServers.toRemove(from: servers, self.stored.settings) { await self.remove(dead: dead) }
     }
 
     /// Stores the settings from the first leader's configuration. Existing settings are never replaced.
     private func storeSettings() async {
-        guard self.server.loop.published.withLock({ $0.registry.hasDocuments }) else { return }
+        guard self.registry.hasDocuments else { return }
         do throws(ClusterError) {
             _ = try await DocumentStore(self.server, writeTimeout: .seconds(5))
-                .put(self.server.settings.autopilot.document, ifModifiedAt: 0)
+                .put(self.configured.document, ifModifiedAt: 0)
         } catch {
             self.server.logger.debug("autopilot's settings were not stored", metadata: ["reason": "\(error)"])
         }
@@ -46,7 +52,7 @@ struct Autopilot: RepeatedJob {
     private func examine(at now: Instant) async -> [DeadServers.Candidate] {
         let status = await self.server.statusHere()
         guard status.leader == self.server.nodeID.rawValue, !status.configuration.joint else { return [] }
-        let registry = self.server.registry
+        let registry = self.registry
         let settings = AutopilotSettings.stored(in: registry).settings
         let found = ServerHealth.all(status)
         // A server that has not answered this leader yet has no contact time.
@@ -55,7 +61,7 @@ struct Autopilot: RepeatedJob {
         }
         let stability = self.server.observations.stability.withLock { stability in
             stability.note(
-                found.map { ($0.member.id, $0.isHealthy(settings)) }, at: now, wallTime: SystemClock.wallTime())
+                found.map { ($0.member.id, $0.isHealthy(settings)) }, at: now, wallTime: self.server.wallTime)
             return stability
         }
         return found.map { server in
@@ -64,7 +70,7 @@ struct Autopilot: RepeatedJob {
                 joined: registry.node(named: server.member.name).value?.createIndex ?? 0, state: .unwell)
             if let time = stability.healthyTime(of: server.member.id, at: now) {
                 candidate.state = .healthy(time)
-            } else if server.lastContact >= self.server.settings.replica.nodeLease,
+            } else if server.lastContact >= self.nodeLease,
                 let check = registry.checks(onNode: server.member.name).value.first(where: {
                     $0.id == Registry.agentCheckID && $0.status == .critical
                 })

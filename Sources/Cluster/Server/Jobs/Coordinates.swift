@@ -35,8 +35,8 @@ struct RoundTripMeter: RepeatedJob {
 
 /// Writes the changed coordinates in one entry. Only significant changes count, so that the log of an idle cluster does not
 /// grow. Among thousands of nodes some always change, so there they wait for a change of the catalog.
-struct CoordinateWriter: RepeatedJob {
-    let server: Server
+struct CoordinateWriter<Ports: MemberPorts>: RepeatedJob {
+    let server: Ports
     /// The mark of the services in the last round.
     var catalog: [UInt128] = []
     var round: Int = 0
@@ -64,16 +64,16 @@ struct CoordinateWriter: RepeatedJob {
     }
 
     /// The maximum number of documents in one entry. More must wait for the next one.
-    private static let batchMax = 256
+    private static var batchMax: Int { 256 }
 
     /// - Parameter onlyFirst: true to leave out the nodes that have a coordinate.
     private func unwrittenCoordinates(ofAll: Bool, onlyFirst: Bool) -> [Document] {
         guard let registry = self.server.currentView?.registry, registry.hasDocuments else { return [] }
-        var known = self.server.agents.withLock { $0.coordinates(ofAll: ofAll || registry.spreadTime == .zero) }
-        known[self.server.identity.nodeName] = self.server.coordinates.coordinate
+        var known = self.server.withLeases { $0.coordinates(ofAll: ofAll || registry.spreadTime == .zero) }
+        known[self.server.identity.nodeName] = self.server.coordinate
         if onlyFirst { known = known.filter { registry.coordinate(ofNode: $0.key).value == nil } }
         let missing: [String: Coordinate] = known.filter { registry.coordinate(ofNode: $0.key).value != $0.value }
-        self.server.agents.withLock { $0.compared(known, missing: Set(missing.keys)) }
+        self.server.withLeases { $0.compared(known, missing: Set(missing.keys)) }
         let documents = missing.sorted { $0.key < $1.key }.lazy.compactMap {
             registry.writing($0.value, ofNode: $0.key)
         }

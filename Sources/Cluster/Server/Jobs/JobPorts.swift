@@ -4,7 +4,7 @@ import Protocol
 import Registry
 import Units
 
-/// What a job needs of its server. A job that needs no more runs in the simulator, too.
+/// A job needs this much of its server. A job that needs no more runs in the simulator, too.
 public protocol JobPorts: ServerAPI {
     var isLeader: Bool { get }
     var surroundings: ClusterSurroundings { get }

@@ -28,7 +28,7 @@ struct RecoveryResponder: RepeatedJob {
         case .look where self.server.identities.refusal != nil:
             answer = .failed(
                 "nothing was changed: this server is a copy of one that runs. serai doctor says what to do")
-        case .look where self.server.loop.conflict.withLock { $0 != nil }:
+        case .look where self.server.conflict != nil:
             answer = .failed(
                 "nothing was changed: this server's log differs from the leader's. Stop the server, and try again")
         case .look

@@ -1,6 +1,7 @@
 import ClusterAPI
 import KeyRotation
 import Logging
+import Replica
 import Synchronization
 import Transport
 import Units
@@ -64,24 +65,21 @@ extension Server: JobPorts {
             CertificateRenewer(server: self),
             self.keyRotation,
             NewerKeyFollower(server: self),
-            StateComparer(server: self),
             UnusedViewRemover(server: self),
             SecretSealer(server: self),
-            Autopilot(server: self),
             OwnTokenRecorder(server: self),
-            AdmissionKeeper(server: self),
-            AgentBinder(server: self),
             PeerSearch(self),
             GenerationFollower(server: self),
             FormerServerCaller(server: self),
             RecoveryResponder(server: self),
             LeaveFinisher(server: self),
-            ConflictHealer(server: self),
-            ReplacementFinder(server: self),
+            LostWritesWatcher(server: self),
             RoundTripMeter(server: self),
-            CoordinateWriter(server: self),
             OutputForwarder(server: self),
         ]
         return own + self.removers(minimumDeregisterAfter: self.settings.minimumDeregisterAfter)
+            + self.keepers(
+                autopilot: self.settings.autopilot, nodeLease: self.settings.replica.nodeLease,
+                directory: self.settings.dataDirectory)
     }
 }

@@ -10,17 +10,19 @@ import Units
 /// Compares the hash of this server's state with those of the others, and stops a server that a quorum contradicts.
 ///
 /// A hash in the log stops every server that has another one, at each start. So the leader writes its own only when a quorum has it.
-struct StateComparer: RepeatedJob {
-    let server: Server
+struct StateComparer<Ports: MemberPorts>: RepeatedJob {
+    let server: Ports
+    let directory: String
     /// The last index whose hash a quorum has confirmed.
     var confirmed: LogIndex = .zero
     var written: LogIndex = .zero
     /// The applied index and the last remembered one in the round before. The others have reached them by now.
     var before: (applied: LogIndex, remembered: LogIndex) = (.zero, .zero)
-    var roundsAgainstLeader: Int = 0
+    /// The first index at which this server has differed from the leader, without a quorum for either.
+    var dispute: (index: LogIndex, since: Instant)?
 
     /// For so long, a missing server may still show that the leader is the one that differs.
-    private static let patience: Int = 10
+    private static var patience: Nanoseconds { .seconds(10) }
 
     mutating func work() async throws {
         guard let view = self.server.currentView else { return }
@@ -56,32 +58,29 @@ struct StateComparer: RepeatedJob {
             in: self.server.currentConfiguration)
         switch verdict {
         case .confirmed:
-            (self.confirmed, self.roundsAgainstLeader) = (max(self.confirmed, index), 0)
+            self.confirmed = max(self.confirmed, index)
+            if self.dispute?.index ?? index <= index { self.dispute = nil }
             return own
         case .outvoted:
-            self.stop(
+            self.server.stop(
                 "its state at entry \(index) differs from that of the majority. Move its log aside, and it joins as a new server:\n  "
-                    + ServerFiles.putLogAside(of: self.server.nodeID, in: self.server.settings.dataDirectory))
+                    + ServerFiles.putLogAside(of: self.server.nodeID, in: self.directory))
         case .againstLeader:
-            self.roundsAgainstLeader += 1
-            guard self.roundsAgainstLeader >= Self.patience else { break }
-            self.stop(
+            let now: Instant = self.server.surroundings.now()
+            self.dispute = self.dispute ?? (index, now)
+            guard now.since(self.dispute?.since ?? now) >= Self.patience else { break }
+            self.server.stop(
                 "its state at entry \(index) differs from the leader's, and no majority has either. Start all servers, so that one decides"
             )
         case .undecided: break
         }
         return nil
     }
-
-    private func stop(_ reason: String) {
-        self.server.halt("this server's state differs from that of others")
-        self.server.settings.fatal("this server stops: \(reason)")
-    }
 }
 
-extension Server {
+extension MemberPorts {
     /// Nil unless the state is at this index now, or remembers its hash.
-    func stateHash(at index: LogIndex) -> [UInt8]? {
+    public func stateHash(at index: LogIndex) -> [UInt8]? {
         self.currentView?.reading { $0.rememberedHash(at: index) ?? ($0.appliedIndex == index ? $0.combinedHash : nil) }
     }
 }

@@ -46,6 +46,7 @@ public struct Published: Sendable {
     var lostEntries: [NodeID: Instant] = [:]
     /// Why the server stopped. Nil while it runs.
     var halted: String?
+    public var conflict: LogConflict?
 
     public init(_ registry: Registry) { self.state = SharedRegistry(registry) }
 
@@ -57,10 +58,10 @@ public struct Published: Sendable {
         return self.leaderMember.map { ($0, false) }
     }
 
-    /// Returns nil if `mustBeReady` is set and the server may not show its state yet, and after the server has halted.
+    /// Returns nil if `mustBeReady` is set and the server may not show its state yet, during a conflict, and after a halt.
     public func view(mustBeReady: Bool, at now: Instant) -> ReadView? {
         if mustBeReady, !self.isReady { return nil }
-        if self.halted != nil { return nil }
+        if self.halted != nil || self.conflict != nil { return nil }
         return ReadView(
             self.state, lastContact: self.isLeader ? .zero : now.since(self.caughtUpAt),
             knownLeader: self.leader != nil)
@@ -79,6 +80,7 @@ public struct Published: Sendable {
         self.lastLeaderContact = replica.raft.lastLeaderContact
         self.caughtUpAt = replica.raft.caughtUpAt
         self.isQuarantined = replica.raft.isQuarantined
+        self.conflict = replica.raft.conflict
     }
 }
 

@@ -29,8 +29,6 @@ final class ReplicaLoop: Sendable {
     /// The elections since the start in which this server was a candidate, and those that it won.
     let campaigns = Atomic<UInt64>(0)
     let victories = Atomic<UInt64>(0)
-    /// Set when the thread has halted for it.
-    let conflict: Mutex<LogConflict?> = Mutex(nil)
     /// The replica held this state when the thread ended.
     let lastState: Mutex<HeldState?> = Mutex(nil)
 
@@ -268,14 +266,12 @@ final class ReplicaLoop: Sendable {
             self.logger.warning(
                 "a server lacks entries that it has acknowledged, and gets them again: never start a server from a copy of its data directory",
                 metadata: ["server": "\(peer)", "acknowledged": "\(index)"])
-        case .contradicted(let leader, let entries):
-            self.conflict.withLock { $0 = $0 ?? LogConflict(leader: leader, entries: entries) }
-            self.halt("this server has committed entries that the leader lacks")
         case .snapshotInstalled(let index):
             self.logger.notice("snapshot installed", metadata: ["index": "\(index)"])
         case .snapshotSendStarted(let peer, let index):
             self.logger.info("sending a snapshot", metadata: ["to": "\(peer)", "index": "\(index)"])
-        case .configurationAppended, .configurationRolledBack, .becameFollower, .becamePreCandidate, .ignored:
+        case .configurationAppended, .configurationRolledBack, .becameFollower, .becamePreCandidate, .ignored,
+            .contradicted:
             self.logger.debug("\(event)")
         }
     }

@@ -93,7 +93,9 @@ extension ClusterFacts {
     private var conflicts: Finding? {
         self.finding(
             "writes-lost", .critical, "A server serves nothing, because the disk of another one was rolled back",
-            remedy: "Start all servers that are down. It joins again when the others have a quorum without it.",
+            remedy:
+                "Start all servers that are down. It joins again when the others have a quorum without it. If those are lost for good, "
+                + "stop this one, and run serai operator raft recover on another.",
             command: { _ in Words.showLog }
         ) { $0.standing?.hasConflict == true ? "the log has acknowledged writes that the leader lacks" : nil }
     }

@@ -119,7 +119,8 @@ extension ReplicaNode {
         }
         if batches.contains(where: { $0.truncateFrom != nil }) { self.backup = nil }
         for batch in batches {
-            self.invariants.persisted(slot: self.slot, batch: batch.id)
+            self.history?.persisted(slot: self.slot, batch: batch.id)
+            self.world.pasts?.checks.persisted(commit: batch.commitHint, at: self.slot)
             inputs.append(.persisted(batch: batch.id))
         }
         self.world.record(.persisted, slot: self.slot, storage.lastIndex.rawValue, storage.lastTerm.rawValue)
@@ -177,7 +178,7 @@ extension ReplicaNode {
         case .persist: return []
         case .fetch(let peer, let from, let to, let maxBytes):
             let entries = try storage.entries(from: from, to: to, maxBytes: maxBytes)
-            self.invariants.checkEntries(slot: self.slot, entries)
+            self.history?.checkEntries(slot: self.slot, entries)
             return [.entriesFetched(peer: peer, from: from, entries: entries)]
         case .readChunk(let peer, let meta, let offset, let maxBytes):
             let chunk = try snapshots.readChunk(meta, offset: offset, maxBytes: maxBytes)
@@ -200,7 +201,7 @@ extension ReplicaNode {
                 let meta = try self.write(request, storage, snapshots)
                 if let meta {
                     self.world.tally.snapshotsTaken += 1
-                    self.invariants.compacted(slot: self.slot, snapshot: meta.index.rawValue, through: 0)
+                    self.history?.compacted(slot: self.slot, snapshot: meta.index.rawValue, through: 0)
                     self.world.record(.snapshot, slot: self.slot, meta.index.rawValue)
                 }
                 return [.snapshotWritten(meta)]
@@ -213,7 +214,7 @@ extension ReplicaNode {
         case .liftQuarantine:
             do throws(StorageError) {
                 try storage.liftQuarantine()
-                self.invariants.repaired(slot: self.slot)
+                self.history?.repaired(slot: self.slot)
             } catch .diskFull {}
             return []
         }
@@ -236,7 +237,7 @@ extension ReplicaNode {
         }
         self.compactThrough = .zero
         self.backup = nil
-        self.invariants.installed(
+        self.history?.installed(
             slot: self.slot, meta, chain: self.invariants.committedChain(at: meta.index.rawValue) ?? 0,
             keepsSuffix: keepsSuffix)
         self.world.tally.snapshotsInstalled += 1

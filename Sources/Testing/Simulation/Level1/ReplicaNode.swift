@@ -74,6 +74,8 @@ final class ReplicaNode: SimulatedNode {
     }
 
     var invariants: Invariants { self.world.invariants }
+    /// The checks that assume a single past. Nil at level 4.
+    var history: Invariants? { self.world.pasts == nil ? self.invariants : nil }
 
     var localNow: Instant { self.clock.reading(in: self.world) }
 
@@ -116,7 +118,7 @@ final class ReplicaNode: SimulatedNode {
             _ = try storage.recover(snapshots: snapshots)
             if try !storage.found(configuration) { self.invariants.fail("I19", "s\(self.slot) can't found a cluster") }
         }
-        self.invariants.found(
+        self.history?.found(
             slot: self.slot, Entry(term: Term(1), index: LogIndex(1), payload: .configuration(configuration)),
             configuration)
         self.world.oracle.note(Entry(term: Term(1), index: LogIndex(1), payload: .configuration(configuration)))
@@ -137,17 +139,17 @@ final class ReplicaNode: SimulatedNode {
             let recovery = try storage.recover(snapshots: snapshots)
             self.storage = storage
             self.snapshots = snapshots
-            self.invariants.recovered(slot: self.slot, recovery.restored, findings: recovery.findings)
+            self.history?.recovered(slot: self.slot, recovery.restored, findings: recovery.findings)
             let replica = Replica(
                 id: self.id, settings: self.settings, restored: recovery.restored,
                 registry: recovery.registry ?? Registry(),
                 seed: seed, now: self.localNow)
             self.replica = replica
             self.makeProcess(around: replica)
-            self.invariants.started(slot: self.slot, status: self.status, restored: recovery.restored)
+            self.history?.started(slot: self.slot, status: self.status, restored: recovery.restored)
             // The state restored from a snapshot must be the one that the snapshot was taken of.
             if let hash = self.stateHash, self.appliedIndex > 0 {
-                self.invariants.checkState(
+                self.history?.checkState(
                     slot: self.slot, index: self.appliedIndex,
                     stateHash: self.world.stateHash(hash, slot: self.slot, at: self.appliedIndex))
             }
@@ -175,7 +177,7 @@ final class ReplicaNode: SimulatedNode {
         self.committedFrames = self.storage?.walPages ?? 0
         self.storage = nil
         self.snapshots = nil
-        self.invariants.vanished(slot: self.slot)
+        self.history?.vanished(slot: self.slot)
         self.world.tally.crashes += 1
         self.world.record(.crashed, slot: self.slot, UInt64(mode.rawValue), UInt64(self.queue.count))
         self.queue.removeAll()
@@ -199,8 +201,14 @@ final class ReplicaNode: SimulatedNode {
         self.id = newID
         self.disk = Self.newDisk(seed: self.world.nodeRandom.next())
         self.backup = nil
-        self.invariants.wiped(slot: self.slot, newID: newID)
+        self.history?.wiped(slot: self.slot, newID: newID)
         self.world.record(.wiped, slot: self.slot, newID.rawValue)
+    }
+
+    /// Ends the process, and replaces the whole data directory.
+    func replaceDisk(by image: FaultDisk.Image, of id: NodeID) {
+        self.wipe(newID: id)
+        self.disk.restore(image)
     }
 
     // MARK: - Inputs
@@ -225,7 +233,7 @@ final class ReplicaNode: SimulatedNode {
                 self.world.respond(attempt: attempt, .refused(leader: nil))
             }
         case .get:
-            self.invariants.readAsked(attempt: attempt)
+            self.history?.readAsked(attempt: attempt)
             self.readRequests[attempt] = request
             self.handle(.read(token: UInt64(attempt)))
         case .put, .delete, .cas, .deleteCAS:
@@ -307,26 +315,27 @@ final class ReplicaNode: SimulatedNode {
     }
 
     private func observe(_ directives: [ReplicaDirective]) {
+        if let pasts = self.world.pasts { return pasts.checks.observe(self) }
         for case .persist(let batch) in directives {
             for entry in batch.entries { self.world.oracle.note(entry) }
-            self.invariants.emitted(slot: self.slot, batch)
+            self.history?.emitted(slot: self.slot, batch)
         }
         let before = self.invariants.subjects[self.slot]
         let status = self.status
-        self.invariants.observed(slot: self.slot, status)
-        for case .persist(let batch) in directives { self.invariants.checkConfigurations(slot: self.slot, batch) }
+        self.history?.observed(slot: self.slot, status)
+        for case .persist(let batch) in directives { self.history?.checkConfigurations(slot: self.slot, batch) }
         if status.commit != before.status.commit {
             self.world.record(.commit, slot: self.slot, status.commit, status.term, UInt64(status.role.rawValue))
             self.world.oracle.advance()
         }
         if self.appliedIndex != before.applied, let hash = self.stateHash {
             self.world.record(.applied, slot: self.slot, self.appliedIndex, hash)
-            self.invariants.appliedThrough(
+            self.history?.appliedThrough(
                 slot: self.slot, self.appliedIndex,
                 stateHash: self.world.stateHash(hash, slot: self.slot, at: self.appliedIndex))
             if let registry = self.replica?.registry { self.world.oracle.check(registry, slot: self.slot) }
         }
-        if self.replica?.isReady ?? false { self.invariants.showsState(slot: self.slot, applied: self.appliedIndex) }
+        if self.replica?.isReady ?? false { self.history?.showsState(slot: self.slot, applied: self.appliedIndex) }
     }
 
     // MARK: - Directives
@@ -335,7 +344,7 @@ final class ReplicaNode: SimulatedNode {
         switch directive {
         case .persist(let batch): self.enqueue(.persist(batch))
         case .send(let message):
-            self.invariants.sending(slot: self.slot, message)
+            self.history?.sending(slot: self.slot, message)
             guard let frame = Self.encode(message) else {
                 self.invariants.fail("I19", "a message can't be encoded: \(message)")
                 return
@@ -390,7 +399,7 @@ final class ReplicaNode: SimulatedNode {
         case .readable(let tokens):
             self.world.record(.readReady, slot: self.slot, self.appliedIndex, UInt64(tokens.count))
             for token in tokens {
-                self.invariants.readReady(slot: self.slot, attempt: Int(token), index: self.appliedIndex)
+                self.history?.readReady(slot: self.slot, attempt: Int(token), index: self.appliedIndex)
                 if let request = self.readRequests.removeValue(forKey: Int(token)) {
                     self.answerRead(request, attempt: Int(token))
                 }

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Protocol
 import Raft
 import RaftInvariants
@@ -69,15 +70,18 @@ extension SimulatedServer {
     }
 
     func call(_ request: PeerRequest, of member: Member, timeout: Nanoseconds) async -> PeerResponse? {
-        let line = SimulatedLine(server: self, to: member.id)
+        await self.response(to: request, of: member.id, timeout: timeout).flatMap { $0.error.isEmpty ? $0 : nil }
+    }
+
+    func response(to request: PeerRequest, of id: NodeID, timeout: Nanoseconds) async -> PeerResponse? {
+        let line = SimulatedLine(server: self, to: id)
         let result = await withCheckedContinuation {
             (continuation: CheckedContinuation<Result<PeerResponse, TransportError>, Never>) in
             _ = line.call(request, timeout: .nanoseconds(Int64(clamping: timeout.rawValue))) {
                 continuation.resume(returning: $0)
             }
         }
-        guard case .success(let response) = result, response.error.isEmpty else { return nil }
-        return response
+        return try? result.get()
     }
 
     func send(
@@ -100,6 +104,7 @@ extension SimulatedServer {
 
     /// Finds the server that gets a call. In runs that change addresses, it is the one at the expected address.
     private func slot(reaching id: NodeID) -> Int? {
+        if self.hasRevoked(id) { return nil }
         if let peers = self.node.peers { return peers.address(of: id).flatMap { peers.reach($0) }?.slot }
         return self.world.slot(of: id).flatMap { self.world.nodes[$0].isUp ? $0 : nil }
     }
@@ -128,6 +133,8 @@ extension SimulatedServer {
         guard let request: PeerRequest = Self.message(frame) else {
             return self.world.invariants.fail("I19", "s\(slot)'s call can't be read")
         }
+        let caller: NodeID = self.world.nodes[slot].id
+        if self.hasRevoked(caller) { return }
         var back = call
         back.isAnswer = true
         let reply: @Sendable (PeerResponse) -> Void = { [unowned self, back] response in
@@ -139,6 +146,12 @@ extension SimulatedServer {
         case .sessionRenew(let renew):
             Task(executorPreference: self.time.tasks) { reply(await self.router.answerRenewal(of: renew.id)) }
         case .leaseReport(let report): reply(self.agentService.answer(report))
+        case .status(let status):
+            reply(.with { $0.status.stateHash = .init(self.stateHash(at: LogIndex(status.hashIndex)) ?? []) })
+        case .raftAdmin(let admin):
+            Task(executorPreference: self.time.tasks) {
+                reply(await self.administer(admin, askedBy: caller, named: self.world.member(slot).name))
+            }
         default: self.world.invariants.fail("I19", "s\(slot) asks what no server asks: \(request)")
         }
     }

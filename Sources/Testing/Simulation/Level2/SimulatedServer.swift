@@ -35,6 +35,7 @@ final class SimulatedServer: @unchecked Sendable {
     let forwarded = ForwardedWrites<SimulatedLine>()
     var calls = OpenCalls()
     let viewCache: ViewCache = ViewCache()
+    let observations = PeerObservations()
     var leases: AgentLeases = AgentLeases()
     /// The number is unique among all server processes of this world.
     let number: Int
@@ -68,8 +69,16 @@ final class SimulatedServer: @unchecked Sendable {
             callers: NamedByToken(), logger: Logger(label: "simulated", factory: { _ in SwiftLogNoOpLogHandler() }),
             surroundings: time.surroundings)
         PendingRequests.publish(replica, to: self.published, watches: self.watches)
-        if world.level == 3 { self.serveAgents() }
-        if world.level == 3, ExpiringRows.isUsed(with: world.seed) { self.startJobs() }
+        if world.level >= 3 { self.serveAgents() }
+        if world.fleet?.hasJobs == true {
+            self.start(self.removers(minimumDeregisterAfter: .zero))
+        }
+        if world.level == 4 {
+            self.start(
+                self.keepers(
+                    autopilot: AutopilotSettings(), nodeLease: replica.settings.nodeLease,
+                    directory: ReplicaNode.directory))
+        }
     }
 
     /// The process has ended. Everything that still waits is released, but nobody gets an answer.
@@ -102,7 +111,7 @@ final class SimulatedServer: @unchecked Sendable {
             let given: ReplicaInput? = if case .input(let input) = item { input } else { nil }
             guard let input = given ?? self.pending.input(for: item) else { continue }
             switch input {
-            case .read(let token): self.world.invariants.readAsked(attempt: self.readNumber(token))
+            case .read(let token): self.node.history?.readAsked(attempt: self.readNumber(token))
             case .renewSession(let token, let id): self.renewals[token] = (id, self.world.now)
             default: break
             }
@@ -120,7 +129,7 @@ final class SimulatedServer: @unchecked Sendable {
             switch directive {
             case .readable(let tokens):
                 for token in tokens {
-                    self.world.invariants.readReady(
+                    self.node.history?.readReady(
                         slot: self.node.slot, attempt: self.readNumber(token), index: self.node.appliedIndex)
                 }
             case .sessionRenewed(let token, let found):
@@ -284,7 +293,7 @@ extension SimulatedServer: RouterPorts, ServerAPI {
     ) async throws(ClusterError) -> LogResult {
         try await self.propose(command, identity: identity, timeout: timeout)
     }
-    var coordinate: Coordinate? { nil }
+    var coordinate: Coordinate? { self.world.level == 4 ? .origin : nil }
     var isInCatalog: Bool { true }
     func report(outputs: [PeerCheckOutput]) async throws(ClusterError) -> PeerOutputsNoted { throw .notAServer }
     var outputs: OutputStore? { nil }
@@ -296,6 +305,5 @@ extension SimulatedServer: RouterPorts, ServerAPI {
     }
     func leaderAddress() async -> String { self.leader?.member.address ?? "" }
     func peerAddresses() async -> [String] { [] }
-    func raftStatus() async throws(ClusterError) -> PeerRaftStatus { PeerRaftStatus() }
-    func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) { throw .notAServer }
+
 }

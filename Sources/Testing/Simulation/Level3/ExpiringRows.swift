@@ -23,9 +23,6 @@ struct ExpiringRows {
 
     private var rows: [Row] = []
 
-    /// Half of the runs have these jobs.
-    static func isUsed(with seed: UInt64) -> Bool { seed.isMultiple(of: 2) }
-
     mutating func nextCommand(at now: UInt64, _ random: inout SimulationRandom) -> LogCommand {
         if random.chance(0.3), let row = self.rows.last(where: { !$0.isToken && $0.isRemovable == true }) {
             return Self.registration(row.id, status: "passing")

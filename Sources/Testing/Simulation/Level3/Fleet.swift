@@ -34,6 +34,8 @@ final class Fleet: @unchecked Sendable {
     private var lastEvent: Int = 0
     /// The time until which each link is cut.
     private var cuts: [Link: UInt64] = [:]
+    /// Half of the runs have the jobs that `ExpiringRows` checks.
+    let hasJobs: Bool
     private var expiring = ExpiringRows()
     private var troubledAt: UInt64 = 0
     private var lastValue: UInt32 = 0
@@ -45,6 +47,7 @@ final class Fleet: @unchecked Sendable {
     private var lastLook: (leader: Int?, committed: UInt64) = (nil, 0)
 
     init(in world: World) {
+        self.hasJobs = world.seed.isMultiple(of: 2)
         self.world = world
         self.random = SimulationRandom(seed: world.seed, concern: "fleet")
         world.fleet = self
@@ -211,8 +214,8 @@ final class Fleet: @unchecked Sendable {
             command.setFeatureLevel.level = Registry.boundedLevel
             return command
         }
-        if self.restoresAt ?? .max <= self.now { return self.restoring() }
-        if ExpiringRows.isUsed(with: self.world.seed), self.random.chance(0.2) {
+        if self.restoresAt ?? .max <= self.now { return Self.restoring(self.backup) }
+        if self.hasJobs, self.random.chance(0.2) {
             return self.expiring.nextCommand(at: self.now, &self.random)
         }
         // One token stays as it is for long, like that of DNS.
@@ -223,12 +226,12 @@ final class Fleet: @unchecked Sendable {
         return subject.command(subject.topic == nil ? [0, 1, 1, 2, 3, 3][self.random.below(6)] : self.lastValue)
     }
 
-    private func restoring() -> LogCommand {
-        let rows: [UInt8] = self.backup.encodedRows(.restorable)
+    static func restoring(_ backup: Registry) -> LogCommand {
+        let rows: [UInt8] = backup.encodedRows(.restorable)
         var (begin, chunk, commit): (LogCommand, LogCommand, LogCommand) = (LogCommand(), LogCommand(), LogCommand())
         (begin.restoreBegin.id, chunk.restoreChunk.id, commit.restoreCommit.id) = (1, 1, 1)
         begin.restoreBegin.totalBytes = UInt64(rows.count)
-        begin.restoreBegin.sha256 = .init(self.backup.hashes.restorable)
+        begin.restoreBegin.sha256 = .init(backup.hashes.restorable)
         chunk.restoreChunk.data = .init(rows)
         var command: LogCommand = LogCommand()
         command.batch.commands = [begin, chunk, commit]

@@ -2,7 +2,7 @@ import Logging
 import Server
 import Units
 
-// Level 3: the product's jobs remove what `ExpiringRows` makes.
+// Levels 3 and 4 run the product's jobs.
 extension SimulatedServer: JobPorts {
     var isLeader: Bool { self.leader?.isSelf == true }
     var wallTime: UInt64 { self.world.now }
@@ -12,8 +12,8 @@ extension SimulatedServer: JobPorts {
         if !self.isOver { self.world.record(.agent, slot: self.node.slot, note: "job has failed") }
     }
 
-    func startJobs() {
-        for job in self.removers(minimumDeregisterAfter: .zero) {
+    func start(_ jobs: [any ServerJob]) {
+        for job in jobs {
             Task(executorPreference: self.time.tasks) {
                 var job: any ServerJob = job
                 await job.run()

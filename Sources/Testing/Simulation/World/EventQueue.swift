@@ -33,6 +33,7 @@ struct EventQueue {
         case agents(Int)
         case revocations(Int)
         case fleet(Int)
+        case pasts(Int)
         case callLost(slot: Int, server: Int, number: UInt64)
         case fault
         case carousel(rounds: Int, since: UInt64)

@@ -74,6 +74,10 @@ final class Faults {
         case .agentRestart: "restart of an agent"
         case .outage: "outage"
         case .restore: "restore"
+        case .switchOff: "switched off"
+        case .goBack: "disk goes back"
+        case .copy: "copy"
+        case .removal: "removal"
         }
     }
 
@@ -108,8 +112,8 @@ final class Faults {
         case .sleep: return self.sleep()
         case .move: return self.moveSome()
         case .refusal: return self.refuse()
-        case .oneWayCalls, .agentLink, .agentRestart, .outage, .restore:
-            return self.world.fleet?.install(fault) ?? false
+        case .oneWayCalls, .agentLink, .agentRestart, .outage, .restore, .switchOff, .goBack, .copy, .removal:
+            return self.world.fleet?.install(fault) ?? self.world.pasts?.install(fault) ?? false
         case .membership:
             self.world.administrator.wish()
             return true

@@ -30,8 +30,16 @@ public struct SwarmOptions: Sendable, Equatable {
         case agentRestart, outage
         /// A backup is restored under running agents, mostly into new servers.
         case restore
+        /// A machine is off for long. `goBack` puts an earlier image of its whole disk back, which may be that of a removed server.
+        case switchOff, goBack
+        /// An image runs in the place of its original for a while.
+        case copy
+        /// A server leaves, or an operator removes it or shuts it out.
+        case removal
 
         public static let onlyLevelThree: [Fault] = [.oneWayCalls, .agentLink, .agentRestart, .outage, .restore]
+        public static let onlyLevelFour: [Fault] = [.switchOff, .goBack, .copy, .removal]
+        public static let aboveLevelTwo: [Fault] = Self.onlyLevelThree + Self.onlyLevelFour
         public static let onlyLevelOne: [Fault] = Self.ofDisks + [.clocks, .sleep, .move]
         fileprivate static let ofDisks: [Fault] = [.failedWrite, .failedSync, .rollback, .killThenCut, .blindStart]
     }
@@ -109,6 +117,7 @@ public struct SwarmOptions: Sendable, Equatable {
 
 extension SwarmOptions {
     public static func drawn(from seed: UInt64, level: Int) -> SwarmOptions {
+        if level == 4 { return Self.ofPasts(seed: seed) }
         if level == 3 { return Self.ofAgents(seed: seed) }
         var random = SimulationRandom(seed: seed, concern: "options")
         var options = SwarmOptions()
@@ -119,6 +128,8 @@ extension SwarmOptions {
         options.drawProduct(&random)
         var refusals = SimulationRandom(seed: seed, concern: "refusals of the leader")
         if refusals.chance(0.4) { options.faults.append(.refusal) }
+        // Gaps hide second votes in a term, which the invariants must see.
+        if refusals.chance(0.5) { options.raft.termGapMax = 0 }
         if level >= 1 { options.drawLevelOne(&random) }
         if level >= 2 { options.drawLevelTwo(&random) }
         if level >= 1 {
@@ -166,7 +177,7 @@ extension SwarmOptions {
     private mutating func drawFaults(_ random: inout SimulationRandom) {
         let share = [0.15, 0.3, 0.5, 0.9][random.below(4)]
         self.faults = Fault.allCases.filter { fault in
-            !(Fault.onlyLevelOne + Fault.onlyLevelThree).contains(fault) && fault != .refusal && random.chance(share)
+            !(Fault.onlyLevelOne + Fault.aboveLevelTwo).contains(fault) && fault != .refusal && random.chance(share)
         }
         // With few members, a run would wait forever for what these faults destroy.
         if self.servers < 3 { self.faults.removeAll { $0 == .wipe || $0 == .amnesia } }

@@ -40,6 +40,8 @@ final class World {
     private(set) var revocations: Revocations!
     /// Level 3.
     weak var fleet: Fleet?
+    /// Level 4.
+    weak var pasts: Pasts?
 
     /// The time until which each process is paused, and the events that wait for it.
     private(set) var isPaused: [UInt64] = []
@@ -151,12 +153,13 @@ final class World {
     }
 
     func traced(_ event: TraceEvent, slot: Int) {
+        self.pasts?.checks.traced(event, slot: slot)
         switch event {
         case .becameLeader(let term):
             self.tally.elections += 1
             self.fleet?.leaderElected()
             self.record(.role, slot: slot, term.rawValue, note: "leader")
-            self.invariants.becameLeader(slot: slot, term: term.rawValue)
+            if self.pasts == nil { self.invariants.becameLeader(slot: slot, term: term.rawValue) }
             if self.options.faults.contains(.clocks) { self.setClock(slot) }
         case .becameCandidate(let term): self.record(.role, slot: slot, term.rawValue, note: "candidate")
         case .becamePreCandidate(let term): self.record(.role, slot: slot, term.rawValue, note: "pre-candidate")
@@ -174,7 +177,9 @@ final class World {
             self.record(.amnesia, slot: slot, index.rawValue, note: "healed")
             self.invariants.quarantineLifted(slot: slot)
         case .snapshotSendStarted, .snapshotInstalled, .leaderChanged, .entriesLost, .ignored: break
-        case .contradicted: invariant(false, "a leader contradicts a committed entry")
+        case .contradicted(let leader, let entries):
+            self.record(.amnesia, slot: slot, leader.rawValue, entries.lowerBound.rawValue, note: "conflict")
+            invariant(self.pasts != nil, "a leader contradicts a committed entry")
         }
     }
 
@@ -291,7 +296,7 @@ final class World {
         if self.level == 2 { self.revocations.begin() }
         if self.options.bulk > 0 { self.schedule(.bulk, at: SwarmOptions.second) }
         self.faults.begin()
-        self.administrator.begin()
+        if self.pasts == nil { self.administrator.begin() }
     }
 
     /// Runs until `deadline`, until the first violation, or until `until` returns true. `until` is called after each tick.
@@ -424,6 +429,7 @@ final class World {
         case .agents(let event): self.agents.run(event)
         case .revocations(let event): self.revocations.run(event)
         case .fleet(let event): self.fleet?.run(event)
+        case .pasts(let event): self.pasts?.run(event)
         case .callLost(let slot, let server, let number): self.loseCall(slot, server, number)
         case .fault: if !self.isHealed { self.faults.strike() }
         case .carousel(let rounds, let since): if !self.isHealed { self.faults.turn(rounds: rounds, since: since) }

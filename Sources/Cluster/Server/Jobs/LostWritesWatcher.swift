@@ -1,0 +1,17 @@
+import NodeParts
+import Storage
+import Synchronization
+
+/// Doctor reports a list of lost writes until an operator has moved it away.
+struct LostWritesWatcher: RepeatedJob {
+    let server: Server
+    var hasLooked: Bool = false
+
+    mutating func work() async throws {
+        guard !self.hasLooked || self.server.life.withLock({ $0.hasLostWrites }) else { return }
+        let path: String = self.server.lostWritesPath
+        let size: UInt64? = try await self.server.files.run { try PosixFileSystem().size(path) }
+        self.server.life.withLock { $0.hasLostWrites = size != nil }
+        self.hasLooked = true
+    }
+}

@@ -1,0 +1,136 @@
+import Admission
+import ClusterAPI
+import Raft
+import RaftInvariants
+import Registry
+import Replica
+import Server
+import Units
+
+/// These invariants hold although disks go back: I36 to I39.
+final class PastChecks {
+    private struct Position: Hashable {
+        let index: LogIndex
+        let term: Term
+    }
+
+    /// The disk of a server proves that this write was committed.
+    private struct Witness {
+        let key: ByteKey
+        let index: LogIndex
+        let restoreIndex: UInt64
+    }
+
+    private unowned let world: World
+    private var hashes: [Position: UInt64] = [:]
+    private var observed: [Int: Position] = [:]
+    private var acknowledged: [(key: ByteKey, index: LogIndex)] = []
+    private var witnesses: [Int: Witness] = [:]
+    private var lastRunning: [NodeID: UInt64] = [:]
+    private var hasGoneBack: Bool = false
+
+    init(in world: World) { self.world = world }
+
+    private func fail(_ invariant: String, _ text: String) { self.world.invariants.fail(invariant, text) }
+
+    func observe(_ node: ReplicaNode) {
+        self.lastRunning[node.id] = self.world.now
+        let position = Position(index: LogIndex(node.appliedIndex), term: node.replica?.registry.appliedTerm ?? .zero)
+        guard self.observed.updateValue(position, forKey: node.slot) != position, let plain = node.stateHash else {
+            return
+        }
+        let hash: UInt64 = self.world.stateHash(plain, slot: node.slot, at: node.appliedIndex)
+        self.world.record(.applied, slot: node.slot, node.appliedIndex, position.term.rawValue, hash)
+        if self.hashes.updateValue(hash, forKey: position) ?? hash != hash {
+            self.fail(
+                "I36", "s\(node.slot) has another state than others at \(position.index) in term \(position.term)")
+        }
+    }
+
+    func traced(_ event: TraceEvent, slot: Int) {
+        switch event {
+        case .contradicted where !self.hasGoneBack:
+            self.fail("I37", "s\(slot) reports a loss, but no disk has gone back")
+        // The sender may no longer know where the pasts part.
+        case .snapshotInstalled: self.witnesses[slot] = nil
+        case .configurationAppended(let next, _) where next.isJoint && self.world.nodes[slot].status.role == .leader:
+            // The leader may have been suspended between its check and the change.
+            let since: UInt64 = max(self.world.now, 8 * SwarmOptions.second) - 8 * SwarmOptions.second
+            let running: Int = next.voters.count { self.lastRunning[$0.id] ?? 0 >= since }
+            if 2 * running <= next.voters.count, self.world.wokeAt[slot] <= since {
+                self.fail("I38", "s\(slot) leaves \(next.voters.count) voters, of which \(running) run")
+            }
+        default: break
+        }
+    }
+
+    func noteWrite(of key: ByteKey, at index: LogIndex) {
+        self.world.tally.writes += 1
+        self.acknowledged.append((key, index))
+    }
+
+    func persisted(commit: LogIndex, at slot: Int) {
+        guard let registry = (self.world.nodes[slot] as? ReplicaNode)?.replica?.registry,
+            let write = self.acknowledged.suffix(4).last(where: { $0.index <= commit }),
+            registry.appliedIndex >= self.witnesses[slot]?.index ?? .zero,
+            registry.kvEntry(write.key).value != nil
+        else { return }
+        self.checkWitness(slot, registry)
+        self.witnesses[slot] = Witness(key: write.key, index: write.index, restoreIndex: registry.restoreIndex)
+    }
+
+    func noteOtherDisk(at slot: Int, isFromThePast: Bool) {
+        self.witnesses[slot] = nil
+        if isFromThePast { self.hasGoneBack = true }
+    }
+
+    /// - Parameter term: that of the server when the linearizable read began.
+    func check(read registry: Registry, at slot: Int, askedIn term: UInt64) {
+        self.world.tally.reads += 1
+        if registry.appliedTerm.rawValue < term {
+            self.fail("I36", "s\(slot) answers a read of term \(term) with a state of term \(registry.appliedTerm)")
+        }
+    }
+
+    private func checkWitness(_ slot: Int, _ registry: Registry) {
+        guard let witness = self.witnesses[slot], registry.restoreIndex == witness.restoreIndex,
+            registry.kvEntry(witness.key).value == nil
+        else { return }
+        self.fail("I37", "s\(slot) has dropped the write of \(witness.key) without a report")
+    }
+
+    /// True if two pasts face each other, and neither has a quorum because a voter's disk is gone. Only an operator can choose one.
+    var needsRecovery: Bool {
+        let servers: [SimulatedServer] = self.world.nodes.compactMap { ($0 as? ReplicaNode)?.server }
+        return servers.contains { $0.conflict != nil }
+            && servers.allSatisfy { server in
+                let side: [NodeID] = servers.filter { ($0.conflict == nil) == (server.conflict == nil) }.map(\.nodeID)
+                let configuration: Configuration = server.currentConfiguration
+                return [configuration.voters, configuration.outgoing].compactMap { $0 }.contains { voters in
+                    2 * voters.count { side.contains($0.id) } <= voters.count
+                }
+            }
+    }
+
+    /// Why the cluster has not settled. Nil if all servers are voters that serve one state, and their jobs have done their work.
+    var unsettled: String? {
+        guard let leader = self.world.leader.map({ self.world.nodes[$0] }) else { return "no leader" }
+        guard !leader.configuration.isJoint,
+            leader.configuration.voters.map(\.id).sorted() == self.world.nodes.map(\.id).sorted()
+        else { return "other voters than servers" }
+        for node in self.world.nodes {
+            guard let server = (node as? ReplicaNode)?.server, let registry = server.currentView?.registry,
+                node.stateHash == leader.stateHash
+            else { return "s\(node.slot) does not serve the leader's state" }
+            guard Ledger(registry).isBound(server.ownAgent.id) else { return "the agent of s\(node.slot) is not bound" }
+            guard Ledger(registry).shutOuts.allSatisfy({ registry.isRevoked($0.nodeID) }) else {
+                return "a shut-out waits"
+            }
+            guard AutopilotSettings.stored(in: registry).document != nil else { return "autopilot has no settings" }
+            guard registry.coordinate(ofNode: server.identity.nodeName).value != nil else {
+                return "s\(node.slot) has no coordinate"
+            }
+        }
+        return nil
+    }
+}
