@@ -1,6 +1,7 @@
-"""A copy of a running node's machine starts beside it."""
+"""Copies of machines start beside their originals, or in their place."""
 
 import json
+import pathlib
 import shutil
 import time
 from collections.abc import Callable
@@ -9,6 +10,30 @@ from typing import Any
 import faults
 
 REFUSED = "another machine runs with the same data directory"
+
+
+def copy_disk(node: Any, to: pathlib.Path) -> pathlib.Path:
+    node.pause()
+    time.sleep(0.05)
+    shutil.copytree(node.data, to, dirs_exist_ok=True)
+    node.resume()
+    return to
+
+
+def start_from(image: pathlib.Path, node: Any) -> None:
+    node.kill()
+    shutil.rmtree(node.data)
+    shutil.move(image, node.data)
+    node.start()
+
+
+def demand(run: Any, is_done: Callable[[], object], complaint: str) -> None:
+    end = time.monotonic() + 30
+    while not is_done():
+        if time.monotonic() > end:
+            run.complain(complaint)
+            return
+        time.sleep(0.2)
 
 
 class Clone(faults.Fault):
@@ -33,25 +58,14 @@ class Clone(faults.Fault):
         (spare.folder / "config.json").write_text(json.dumps(config))
         spare.start()
 
-    def demand(self, is_done: Callable[[], object], complaint: str) -> None:
-        end = time.monotonic() + 30
-        while not is_done():
-            if time.monotonic() > end:
-                self.run.complain(complaint)
-                return
-            time.sleep(0.2)
-
     def begin(self) -> None:
         (node,), spare = self.struck, self.machine()
-        self.demand(lambda: node.read("/v1/catalog/nodes") is not None, f"{node.name} fails before it is copied")
+        demand(self.run, lambda: node.read("/v1/catalog/nodes") is not None, f"{node.name} fails before it is copied")
         spare.wipe()
         (spare.folder / "log").write_text("")
-        node.pause()
-        time.sleep(0.05)
-        shutil.copytree(node.data, spare.data, dirs_exist_ok=True)
-        node.resume()
+        copy_disk(node, spare.data)
         self.start_like(node, node.name)
-        self.demand(lambda: REFUSED in (spare.folder / "log").read_text(), f"a copy of {node.name} was not refused")
+        demand(self.run, lambda: REFUSED in (spare.folder / "log").read_text(), f"a copy of {node.name} was not refused")
         self.run.facts["copies started"] += 1
 
     def end(self) -> None:
@@ -59,6 +73,62 @@ class Clone(faults.Fault):
         spare.kill()
         spare.wipe()
         self.start_like(self.cluster.agents[0], spare.name)
-        self.demand(lambda: spare.read(f"/v1/catalog/node/{spare.name}"), "the machine of a copy can't join")
+        demand(self.run, lambda: spare.read(f"/v1/catalog/node/{spare.name}"), "the machine of a copy can't join")
         if failure := spare.stop():
             self.run.complain(failure)
+
+
+class Fork(faults.Membership):
+    """One of three servers is off, and the others elect a leader. Then one of them is rolled back while the last is paused.
+
+    That loses acknowledged writes, so the judge is informed. The paused server must report them, and join again.
+    """
+
+    target = "all"
+
+    def begin(self) -> None:
+        self.alone, self.rolled_back, self.off = self.random.sample(self.struck, 3)
+        self.began = time.monotonic_ns()
+        self.image = copy_disk(self.rolled_back, self.run.copies / "fork")
+        self.off.kill()
+        self.run.command("operator", "raft", "transfer-leader")
+
+    def end(self) -> None:
+        self.alone.pause()
+        start_from(self.image, self.rolled_back)
+        self.off.start()
+        demand(self.run, lambda: self.off.read("/v1/catalog/nodes"), "two servers elect no leader after a rollback")
+        self.alone.resume()
+        report = self.alone.data / "lost-writes.txt"
+        demand(self.run, report.exists, f"{self.alone.name} reports no lost writes")
+        self.run.restores.append((self.began, time.monotonic_ns()))
+        demand(self.run, lambda: self.alone.read("/v1/catalog/nodes"), f"{self.alone.name} does not serve again")
+        self.run.wait_until_taken_in(self.alone)
+        self.run.wait_for_voters()
+        report.unlink(missing_ok=True)
+        self.run.facts["pasts lost"] += 1
+
+
+class Return(faults.Membership):
+    """A server leaves. Its machine then starts from an older image, and must get no state. At the end it starts empty."""
+
+    target = "all"
+
+    def begin(self) -> None:
+        self.node = self.random.choice(self.struck)
+        image = copy_disk(self.node, self.run.copies / "return")
+        status, text = self.node.ask("/v1/agent/leave", "PUT", timeout=30)[:2]
+        if status != 200:
+            self.run.complain(f"{self.node.name} can't leave: {text}")
+        self.node.wait(30)
+        start_from(image, self.node)
+
+    def end(self) -> None:
+        if self.node.read("/v1/catalog/nodes?stale", timeout=1) is not None:
+            self.run.complain(f"{self.node.name} serves a state after it has left")
+        self.node.kill()
+        self.node.wipe()
+        self.node.start()
+        self.run.wait_until_taken_in(self.node)
+        self.run.wait_for_voters()
+        self.run.facts["removed servers started"] += 1

@@ -107,5 +107,5 @@ class ShutOut(faults.Membership):
 
 FAULTS: dict[str, type[faults.Fault]] = faults.FAULTS | {
     "recover": Recover, "rotate-key": RotateKey, "shut-out": ShutOut, "flood": overload.Overload,
-    "clone": copies.Clone,
+    "clone": copies.Clone, "fork": copies.Fork, "return": copies.Return,
 }  # fmt: skip

@@ -7,6 +7,7 @@ import Raft
 import Registry
 import Replica
 import Storage
+import SwiftProtobuf
 import Synchronization
 import Transport
 import Units
@@ -37,6 +38,10 @@ final class Bootstrapper: Sendable {
         var others: [String] = []
         /// The searches whose first question had not ended at the last lookup.
         var awaited: [String] = []
+        /// The files that show that this server has left a cluster. Nil until it has looked for them.
+        var leavingFiles: [String]?
+        /// The leader's last reason not to add this server, and how often it was given in a row.
+        var refusal: (text: String, count: Int) = ("", 0)
     }
 
     /// Used only on the blocking thread, so that each decision is durable before the next one.
@@ -103,6 +108,7 @@ final class Bootstrapper: Sendable {
     private var oneUseToken: String { self.terms.flatMap { $0.isForOneUse ? $0.id : nil } ?? "" }
 
     func answer(_ prepare: PeerPrepare) async -> PeerResponse {
+        guard self.shown.withLock({ $0.leavingFiles }) == [] else { return .with { $0.prepare.promised = false } }
         let asked = Bootstrap.Promise(
             founder: NodeID(prepare.founder), ballot: prepare.ballot, configuration: prepare.configuration.configuration
         )
@@ -170,7 +176,9 @@ final class Bootstrapper: Sendable {
 
     /// Returns when the log can be started. It either has its first entry, or is empty and will be filled by a leader.
     /// Throws when the disk fails or the task is cancelled.
-    func run() async throws {
+    func run(after left: LeftCluster) async throws {
+        for address in left.addresses { self.learn(address) }
+        self.shown.withLock { $0.leavingFiles = left.paths }
         var lastReason = ""
         var deadline = JoinDeadline(self.settings.joinNames.isEmpty ? nil : self.settings.joinTime)
         while true {
@@ -208,6 +216,11 @@ final class Bootstrapper: Sendable {
             return .wait(
                 "no server answers that goes on from \(recovered). If all of them are lost, stop all servers, and remove "
                     + "\(self.settings.dataDirectory)/generation on each to create a new cluster")
+        }
+        if let path = self.shown.withLock({ $0.leavingFiles?.first }), !seesCluster {
+            return .wait(
+                "this server has left a cluster, and none of its servers answers. Name one in retry_join. If all of them are lost, "
+                    + "remove \(path), and restart this server to create a new cluster")
         }
         if self.settings.expect > 1, !awaited.isEmpty, !seesCluster {
             // New servers that have found each other must not create a cluster beside one that a slower search finds.
@@ -269,6 +282,11 @@ final class Bootstrapper: Sendable {
 
     // MARK: - Steps
 
+    /// The reason that the leader has given for some seconds, if it does not add this server.
+    var refusal: String? {
+        self.shown.withLock { $0.refusal.count >= 10 && !$0.refusal.text.isEmpty ? $0.refusal.text : nil }
+    }
+
     /// Asks an existing cluster to add this server. Returns true when that has happened and the cluster sends messages
     /// to this server.
     private func join(_ answers: [PeerProbeAnswer]) async -> Bool {
@@ -295,10 +313,15 @@ final class Bootstrapper: Sendable {
                 self.settings.fatal("the cluster refuses this server: \(response.error)")
                 return false
             }
+            let count: Int = self.shown.withLock { shown in
+                shown.refusal = (response.error, shown.refusal.text == response.error ? shown.refusal.count + 1 : 1)
+                return shown.refusal.count
+            }
             if response.error.isEmpty {
                 self.logger.notice("this server was added to the cluster", metadata: ["leader": "\(address)"])
                 return false
             }
+            guard count == 1 else { return false }
             self.logger.warning(
                 "this server was not added to the cluster yet",
                 metadata: ["leader": "\(address)", "reason": "\(response.error)"])

@@ -7,7 +7,7 @@ import Storage
 import Units
 
 extension OpenedLog {
-    /// The shut-outs and the bindings of keys in the entries after the snapshot. A server applies these entries only when it has
+    /// The shut-outs, removals and bindings of keys in the entries after the snapshot. A server applies these entries only when it has
     /// found a leader, but it must refuse the nodes from its start on. Blocks.
     func unappliedShutOuts() throws(StorageError) -> Ledger {
         let restored = self.recovery.restored
@@ -25,9 +25,10 @@ extension OpenedLog {
         }
         var registry = Registry()
         _ = registry.tryOut(commands)
-        for server in Ledger(registry).shutOuts where server.role == .server && self.name(of: server.nodeID) == nil {
+        let shutOut: [NodeID] = Ledger(registry).shutOuts.filter { $0.role == .server }.map(\.nodeID)
+        for server in shutOut + restored.formerMembers where self.name(of: server) == nil {
             var command = LogCommand()
-            command.revokeNode.nodeID = server.nodeID.rawValue
+            command.revokeNode.nodeID = server.rawValue
             _ = registry.tryOut([command])
         }
         return Ledger(registry)

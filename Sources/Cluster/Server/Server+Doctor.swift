@@ -47,7 +47,25 @@ extension Server {
 
     public var exclusion: Finding? {
         if self.identities.refusal != nil { return self.settings.findingAsCopy }
-        guard let successor = self.generations.successor, successor.isRestore else { return nil }
+        if self.life.withLock({ $0.isOutlived }) { return self.findingAsOutlived }
+        if let refusal = self.life.withLock({ $0.bootstrapper })?.refusal {
+            return Finding(
+                "node-refused", .critical, subjects: [self.identity.nodeName],
+                summary: "The leader does not add this server: \(refusal).",
+                remedy: "Correct that, and restart this server.", command: "sudo systemctl restart serai")
+        }
+        guard let successor = self.generations.successor else { return nil }
+        if successor.survivor.id == self.nodeID, !successor.isRestore {
+            return Finding(
+                "node-refused", .critical, subjects: [self.identity.nodeName],
+                summary: "The disk of this server is from before its own recovery.",
+                remedy:
+                    "If the recovered cluster still runs, use serai operator raft rejoin. To give up all writes since the recovery, "
+                    + "run the command on all servers and client agents. Then start them.",
+                command: Shell.line(
+                    "sudo systemctl stop serai && sudo rm -f \(path: self.settings.dataDirectory + "/generation")"))
+        }
+        guard successor.isRestore else { return nil }
         return Finding(
             "node-refused", .critical, subjects: [self.identity.nodeName],
             summary: "Other servers have replaced this one, because a backup was restored into them.",

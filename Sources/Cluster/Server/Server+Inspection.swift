@@ -9,7 +9,7 @@ import Threads
 import Units
 
 extension LogSummary {
-    init(_ log: LogStorage.Overview) {
+    init(_ log: LogStorage.Overview, isDetailed: Bool) {
         self.init()
         self.node = log.identity?.node ?? ""
         self.cluster = log.identity?.cluster ?? ""
@@ -21,7 +21,8 @@ extension LogSummary {
         self.promisedIndex = log.promisedIndex
         self.quarantinedUntil = log.quarantinedUntil
         self.entries = log.entries.map {
-            Entry(index: $0.index, term: $0.term, bytes: $0.bytes, text: EntryText.of($0.payload))
+            Entry(
+                index: $0.index, term: $0.term, bytes: $0.bytes, text: EntryText.of($0.payload, isDetailed: isDetailed))
         }
     }
 }
@@ -41,7 +42,9 @@ extension Server {
     private static let lookBytesMax = 4 << 20
 
     /// Returns entries from `from` on, or the newest ones for nil. There may be fewer than `count` if they are large.
-    public func logSummary(from: LogIndex?, count: Int) async throws(ClusterError) -> LogSummary {
+    public func logSummary(from: LogIndex?, count: Int, isDetailed: Bool = false) async throws(ClusterError)
+        -> LogSummary
+    {
         let isThere = self.life.withLock { $0.threads != nil }
         guard isThere else {
             throw .refused(.unavailable, "this server has no log yet, because it is looking for a cluster")
@@ -53,7 +56,7 @@ extension Server {
         }
         guard let log = answer else { throw .refused(.unavailable, "reading this server's log took too long") }
         let status = await self.statusHere()
-        var look = LogSummary(log)
+        var look = LogSummary(log, isDetailed: isDetailed)
         look.commitIndex = LogIndex(status.commit)
         look.appliedIndex = LogIndex(status.applied)
         return look

@@ -37,10 +37,11 @@ extension Server {
     /// can't leave. After `stop`, the old log is moved aside, so the next start joins as a new server.
     public func leave() async throws(ClusterError) {
         if self.isAlone { return }
+        let content: [UInt8] = LeftCluster.content(cluster: self.clusterID, addresses: self.otherServers)
         // A full disk must not keep a server from leaving.
         try? await self.files.run { [path = self.leavingFile, directory = self.settings.dataDirectory] in
             let files = PosixFileSystem()
-            try files.write(path, at: 0, [])
+            try files.write(path, at: 0, content)
             try files.sync(path)
             try files.syncDirectory(ServerFiles.logDirectory(directory))
         }

@@ -52,11 +52,15 @@ extension Server {
             let security = try TransportSecurity(
                 files.credentials,
                 refusal: { [unapplied = files.unappliedShutOuts] identity in
-                    let ledger = loop.published.withLock { published -> Ledger? in
-                        if published.registry.isRevoked(identity.nodeID) { return Ledger(published.registry) }
-                        return published.isReady ? nil : unapplied
+                    let (ledger, hasLeader): (Ledger?, Bool) = loop.published.withLock { published in
+                        if published.pardoned == identity.nodeID { return (nil, false) }
+                        if published.registry.isRevoked(identity.nodeID) {
+                            return (Ledger(published.registry), published.leader != nil && published.halted == nil)
+                        }
+                        return (published.isReady ? nil : unapplied, false)
                     }
-                    let code: RefusalCode = ledger?.shutOut(identity.nodeID) == nil ? .removed : .shutOut
+                    let code: RefusalCode =
+                        ledger?.shutOut(identity.nodeID) != nil ? .shutOut : hasLeader ? .outlived : .removed
                     return ledger?.refusal(ofNode: identity.name, id: identity.nodeID).map { NodeRefusal(code, $0) }
                 },
                 keyRefusal: { [unapplied = files.unappliedShutOuts] identity, key in

@@ -67,18 +67,25 @@ extension Server {
             "these servers replace those of the backup, which stop when they meet a node of this cluster")
     }
 
-    /// True if the restore is only an exercise. The question has its own connections, so that no generation stops either side.
-    private func stillRuns(_ origin: BackupOrigin, _ gate: GenerationGate) async throws -> Bool {
+    /// Asks those of the servers whose address no member has. It uses its own connections, so that no generation stops either side.
+    func survey(replaced servers: [Member], _ gate: GenerationGate = GenerationGate()) async throws -> Survey {
+        let members: [Member] = self.currentConfiguration.allMembers
+        let addresses: Set<String> = Set(servers.map(\.address)).subtracting(members.map(\.address))
+        if addresses.isEmpty { return Survey() }
         let pool = try PeerPool(
             security: try TransportSecurity(self.security.credentials),
             local: LocalPeer(featureLevel: NodeProtocol.featureLevel, generations: gate),
             group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
         defer { pool.shutdown() }
-        let members: [Member] = self.currentConfiguration.allMembers
-        let addresses: Set<String> = Set(origin.servers.map(\.address)).subtracting(members.map(\.address))
-        let survey: Survey = await Survey(of: Array(addresses), through: pool)
-        let others: [Survivor] = survey.servers.filter { !members.map(\.id.rawValue).contains($0.id) }
-        return others.contains { $0.leader != 0 }
-            || 2 * (others.count + survey.refusing.count - survey.outdated.count) > origin.servers.count
+        var survey: Survey = await Survey(of: Array(addresses), through: pool)
+        survey.servers.removeAll { members.map(\.id.rawValue).contains($0.id) }
+        return survey
+    }
+
+    /// True if the restore is only an exercise.
+    private func stillRuns(_ origin: BackupOrigin, _ gate: GenerationGate) async throws -> Bool {
+        let survey: Survey = try await self.survey(replaced: origin.servers, gate)
+        return survey.servers.contains { $0.leader != 0 }
+            || 2 * (survey.servers.count + survey.refusing.count - survey.outdated.count) > origin.servers.count
     }
 }

@@ -64,6 +64,7 @@ public final class Server: Sendable {
     let joinTerms: JoinTerms?
     /// The newest generation in the data directory when it was opened.
     let newestGenerationAtStart: Generation?
+    let formerMembersAtStart: [NodeID]
 
     struct Life {
         /// Set while the log is empty and no cluster has been founded.
@@ -81,6 +82,9 @@ public final class Server: Sendable {
         /// Runs at the stop, when the log is closed.
         var lastStep: (@Sendable () -> Void)?
         var returned: [Member] = []
+        /// The servers of a restored backup that lead a second cluster.
+        var secondCluster: [Member] = []
+        var isOutlived: Bool = false
         var failedJobRounds: UInt64 = 0
         /// True while the data directory has a list of lost writes.
         var hasLostWrites: Bool = false
@@ -118,6 +122,7 @@ public final class Server: Sendable {
         self.peers = peers
         self.joinAddresses = Mutex(settings.join)
         self.joinTerms = files.terms
+        self.formerMembersAtStart = files.log.recovery.restored.formerMembers
         self.newestGenerationAtStart = files.generations.newest
         self.life = Mutex(Life(log: files.log))
         self.requests = RequestTracker(client: .random(in: 1 ... .max))
@@ -131,7 +136,7 @@ public final class Server: Sendable {
             directory: settings.dataDirectory, logger: logger, report: { loop.report($0) }, fatal: settings.fatal,
             hasLeader: {
                 loop.published.withLock { $0.isLeader || SystemClock.now() < $0.lastLeaderContact + .seconds(2) }
-            })
+            }, lastApplied: { loop.published.withLock { ($0.registry.appliedIndex, $0.registry.appliedTerm) } })
         self.storageLoop = storageLoop
         let journal = Journal(
             path: "\(ServerFiles.logDirectory(settings.dataDirectory))/journal.db", sealer: sealer,

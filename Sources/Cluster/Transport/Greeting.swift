@@ -24,7 +24,8 @@ enum Greeting {
         var hello = PeerHello()
         hello.version = Self.version
         hello.refusal = String(refusal.text.prefix(1000))
-        hello.refusalCode = refusal.code.rawValue
+        hello.hasLeader_p = refusal.code == .outlived
+        hello.refusalCode = (hello.hasLeader_p ? .removed : refusal.code).rawValue
         return hello
     }
 

@@ -23,6 +23,8 @@ public enum RefusalCode: UInt32, Sendable {
     case notJoined = 11
     /// Another process with the caller's id answers.
     case copy = 12
+    /// The caller was removed, and the server has a leader. It travels as `removed` with a flag, for older versions.
+    case outlived = 13
 
     /// The same refusal from the view of the other side. The checks of both sides speak of their peer as the caller.
     var reversed: RefusalCode {
@@ -31,7 +33,7 @@ public enum RefusalCode: UInt32, Sendable {
         case .serverBeforeRecovery: .beforeRecovery
         case .oldKey: .serverOldKey
         case .serverOldKey: .oldKey
-        case .removed, .shutOut, .copy: .other
+        case .removed, .outlived, .shutOut, .copy: .other
         case .other, .distrusted, .dates, .unable, .notJoined: self
         }
     }
@@ -73,6 +75,6 @@ public struct NodeRefusal: Sendable, Equatable {
         let code: RefusalCode? =
             hello.refusalCode == 0
             ? RefusalCode(ofOlderServer: hello.refusal, caller: caller) : RefusalCode(rawValue: hello.refusalCode)
-        self.init(code ?? .other, hello.refusal)
+        self.init(code == .removed && hello.hasLeader_p ? .outlived : code ?? .other, hello.refusal)
     }
 }

@@ -75,7 +75,7 @@ extension CallFailure {
             switch code {
             case .beforeRecovery: .beforeRecovery
             case .shutOut: .shutOut(id: caller.nodeUUID)
-            case .removed: .removed
+            case .removed, .outlived: .removed
             case .notJoined: .notJoined
             case .oldKey: .oldKey(role: caller.role.rawValue)
             case .other, .serverBeforeRecovery, .serverOldKey, .distrusted, .dates, .unable, .copy: nil

@@ -102,6 +102,10 @@ extension RaftNode {
     mutating func receiveSnapshotChunk(_ chunk: Message.SnapshotChunk, from peer: NodeID, at now: Instant) {
         self.heard(from: peer, at: now)
         if self.shunsLeader { return }
+        // A later term says nothing about the past that a snapshot continues, and its install would hide a known loss.
+        if let lost = self.conflict?.entries, chunk.meta.term > self.log.lastTerm {
+            return self.reportContradiction(at: lost.lowerBound, by: peer, at: now)
+        }
         if self.contradictsCommitted(chunk.meta.index, term: chunk.meta.term) {
             return self.reportContradiction(at: chunk.meta.index, by: peer, at: now)
         }

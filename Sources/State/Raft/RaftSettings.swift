@@ -76,6 +76,16 @@ public struct RestoredState: Sendable {
         self.configurations.last?.configuration ?? self.snapshot?.configuration
     }
 
+    /// The servers whose removal the log shows as committed.
+    public var formerMembers: [NodeID] {
+        let all: [(index: LogIndex, configuration: Configuration)] =
+            [(.zero, self.snapshot?.configuration ?? .empty)] + self.configurations
+        let committed: Int = all.lastIndex { $0.index <= self.commitHint } ?? 0
+        return all[..<committed].flatMap(\.configuration.allMembers).map(\.id).filter { id in
+            !all[committed...].contains { $0.configuration.contains(id) }
+        }
+    }
+
     public struct TermRun: Sendable, Equatable {
         public var first: LogIndex
         public var term: Term

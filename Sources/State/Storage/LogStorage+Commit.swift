@@ -62,6 +62,13 @@ extension LogStorage {
         if promise != self.promise { try self.write(promise) }
     }
 
+    /// A batch has the commit index from before its entries. This lets the next promise cover the last ones, too.
+    public func noteCommitted(_ index: LogIndex, term: Term) {
+        // A log that ends in the entry's term has that very entry.
+        guard index <= self.position.last, term == self.position.lastTerm else { return }
+        self.commitHint = max(self.commitHint, index)
+    }
+
     /// The promise that matches the present state.
     func currentPromise() -> Promise {
         Promise(

@@ -139,6 +139,9 @@ def test_a_rolled_back_agent_leaves_no_check_that_nobody_runs(cluster, folder):
     check = {"Name": "a", "ServiceID": "direct", "Status": "passing", "Type": "tcp", "Interval": "1s", "Timeout": "1s"}
     direct = {"Node": agent.name, "SkipNodeUpdate": True, "Service": {"Service": "direct"}, "Check": check}
     agent.put("/v1/catalog/register", direct)
+    agent.config["node_meta"] = {"rack": "2"}
+    agent.reload()
+    eventually(lambda: "rack" in agent.get(f"/v1/catalog/node/{agent}")["Node"]["Meta"])
     agent.wipe()
     shutil.copytree(folder / "image", agent.data, dirs_exist_ok=True)
     agent.start()

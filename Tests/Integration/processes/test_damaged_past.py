@@ -44,6 +44,8 @@ def test_a_server_with_lost_writes_serves_none_of_them_and_lists_them(cluster, f
     off.kill()
     for key in ["colour", *(f"early/{number}" for number in range(20))]:
         alone.put(f"/v1/kv/{key}", 2)
+    token = alone.put("/v1/acl/token", {})["AccessorID"]
+    assert alone.ask(f"/v1/acl/token/{token}", "DELETE").ok
     alone.kill() if is_killed else alone.send(signal.SIGSTOP)
     rolled_back.kill()
     shutil.rmtree(rolled_back.data)
@@ -57,7 +59,7 @@ def test_a_server_with_lost_writes_serves_none_of_them_and_lists_them(cluster, f
     wait_for_new_voter(alone, old)
     assert alone.ask("/v1/kv/early/?keys&stale").status == 404 and list(alone.data.glob("raft.left-*/raft.db"))
     listed = advice.follow(cluster, cluster.agent(), doctor.finds(cluster.agent(), "writes-lost", alone))
-    assert "kvPut colour" in listed and "kvPut early/15" in listed
+    assert "kvPut colour" in listed and "kvPut early/19" in listed and listed.count(token) == 2
     doctor.is_well(cluster.agent())
 
 

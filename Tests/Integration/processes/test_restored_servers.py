@@ -79,3 +79,5 @@ def test_an_exercise_does_not_stop_the_real_servers(cluster, is_reachable):
         server.start(wait=False)
     stays(lambda: not any(server.logged(OUTDATED) for server in old + new), seconds=12)
     assert eventually(lambda: cluster.agent().get("/v1/kv/side?raw") == 0)
+    if not is_reachable:
+        assert "second cluster" in doctor.finds(new[0], "server-outdated", *old)["Summary"]

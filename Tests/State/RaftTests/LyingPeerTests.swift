@@ -16,7 +16,7 @@ import Units
         }
         _ = append(after: last, 2, [])
         let entries = [last, last.next].map { Entry(term: Term(1), index: $0, payload: .command([1])) }
-        #expect(append(after: last.previous, 1, entries) == [.contradicted(by: NodeID(2), committed: last...last)])
+        #expect(append(after: last.previous, 1, entries).first == .contradicted(by: NodeID(2), committed: last...last))
         #expect(stage[1].lastIndex == last)
     }
 

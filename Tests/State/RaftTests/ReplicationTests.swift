@@ -66,7 +66,8 @@ import Units
         #expect(stage[2].commitIndex == LogIndex(4))
         // These terms are of another past.
         let out = stage.receive(2, from: 1, term: 3, append(after: 2, term: 1, [3, 3, 3], commit: 4))
-        #expect(out == [.trace(.contradicted(by: NodeID(1), committed: LogIndex(3)...LogIndex(4)))])
+        #expect(out.traces.first == .contradicted(by: NodeID(1), committed: LogIndex(3)...LogIndex(4)))
+        #expect(out.messages.isEmpty && stage[2].leader == nil)
         #expect(Self.terms(stage, 2) == [1, 1, 2, 2])
     }
 

@@ -7,6 +7,7 @@ import Units
     private func split(_ dice: inout Dice, isRolledBack: Bool) -> (stage: Stage, fork: LogIndex, committed: LogIndex) {
         let stage = Stage()
         stage.settings.appendEntriesMax = 1 + Int(dice.below(4))
+        stage.settings.termGapMax = RaftSettings().termGapMax
         for id: UInt64 in 1...3 { stage.start(id, Stage.Disk(Stage.voters([1, 2, 3]))) }
         func write(_ id: UInt64, _ count: UInt64) {
             for _ in 0..<count { stage.propose(id, "by \(id)") }
@@ -32,7 +33,7 @@ import Units
             stage.elect(2)
             write(2, dice.below(8))
         }
-        if stage[2].appliedIndex <= committed, dice.below(2) == 0 { stage.takeSnapshot(2) }
+        if dice.below(2) == 0 { stage.takeSnapshot(2) }
         stage.isolated = []
         return (stage, fork, committed)
     }

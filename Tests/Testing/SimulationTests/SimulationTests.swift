@@ -179,7 +179,7 @@ import Testing
             total.add(Simulation.run(seed: seed, level: 0, traceCapacity: 1).tally)
         }
         for (fault, count) in zip(SwarmOptions.Fault.allCases, total.faults)
-        where !(SwarmOptions.Fault.onlyLevelOne + SwarmOptions.Fault.onlyLevelThree).contains(fault) {
+        where !(SwarmOptions.Fault.onlyLevelOne + SwarmOptions.Fault.aboveLevelTwo).contains(fault) {
             #expect(count > 0, "\(fault) never happened")
         }
         #expect(total.snapshotsInstalled > 0 && total.membershipChanges > 0 && total.transfers > 0)

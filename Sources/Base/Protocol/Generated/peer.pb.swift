@@ -207,6 +207,12 @@ public nonisolated struct PeerHello: @unchecked Sendable {
   /// Clears the value of `process`. Subsequent reads from it will return its default value.
   public mutating func clearProcess() {_uniqueStorage()._process = nil}
 
+  /// in the refusal of a removed server
+  public var hasLeader_p: Bool {
+    get {_storage._hasLeader_p}
+    set {_uniqueStorage()._hasLeader_p = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1856,7 +1862,7 @@ public nonisolated struct PeerNodeCatalog: Sendable {
   /// if it is that of the request, the other fields are left out
   public var digest: Data = Data()
 
-  /// the ids of those that are not older than the node's row
+  /// the ids of those that the node's version has written
   public var recentChecks: [String] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -2131,7 +2137,7 @@ nonisolated extension PeerFrame: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
 
 nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Hello"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}feature_level\0\u{3}cluster_id\0\u{3}node_id\0\u{1}name\0\u{1}role\0\u{3}rpc_address\0\u{1}refusal\0\u{1}datacenter\0\u{2})generation\0\u{3}follows_generation\0\u{3}history_began_ns\0\u{3}refusal_code\0\u{1}process\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}feature_level\0\u{3}cluster_id\0\u{3}node_id\0\u{1}name\0\u{1}role\0\u{3}rpc_address\0\u{1}refusal\0\u{1}datacenter\0\u{2})generation\0\u{3}follows_generation\0\u{3}history_began_ns\0\u{3}refusal_code\0\u{1}process\0\u{3}has_leader\0")
 
   fileprivate class _StorageClass {
     var _version: UInt32 = 0
@@ -2148,6 +2154,7 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     var _historyBeganNs: UInt64 = 0
     var _refusalCode: UInt32 = 0
     var _process: PeerProcess? = nil
+    var _hasLeader_p: Bool = false
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -2172,6 +2179,7 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       _historyBeganNs = source._historyBeganNs
       _refusalCode = source._refusalCode
       _process = source._process
+      _hasLeader_p = source._hasLeader_p
     }
   }
 
@@ -2204,6 +2212,7 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
         case 52: try { try decoder.decodeSingularUInt64Field(value: &_storage._historyBeganNs) }()
         case 53: try { try decoder.decodeSingularUInt32Field(value: &_storage._refusalCode) }()
         case 54: try { try decoder.decodeSingularMessageField(value: &_storage._process) }()
+        case 55: try { try decoder.decodeSingularBoolField(value: &_storage._hasLeader_p) }()
         default: break
         }
       }
@@ -2258,6 +2267,9 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       try { if let v = _storage._process {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 54)
       } }()
+      if _storage._hasLeader_p != false {
+        try visitor.visitSingularBoolField(value: _storage._hasLeader_p, fieldNumber: 55)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -2281,6 +2293,7 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
         if _storage._historyBeganNs != rhs_storage._historyBeganNs {return false}
         if _storage._refusalCode != rhs_storage._refusalCode {return false}
         if _storage._process != rhs_storage._process {return false}
+        if _storage._hasLeader_p != rhs_storage._hasLeader_p {return false}
         return true
       }
       if !storagesAreEqual {return false}

@@ -18,11 +18,17 @@ struct ClusterSearch: ServerJob {
 
     mutating func run() async {
         do {
+            let left: LeftCluster = try await self.server.files.run { [server] in
+                try LeftCluster(server.clusterID, in: server.settings.dataDirectory)
+            }
             while true {
-                try await self.bootstrapper.run()
+                try await self.bootstrapper.run(after: left)
                 guard try await self.server.settleGeneration(of: self.log) else { return }
                 self.server.begin(self.log)
                 if try await self.isFilled(within: Self.blankTime) {
+                    do { try await self.server.files.run { try left.forget() } } catch {
+                        self.server.note(error, ofJob: "ClusterSearch")
+                    }
                     await self.server.raiseFeatureLevelOfNewCluster()
                     if self.server.isLeader { await self.server.agentService.nameHistory() }
                     return

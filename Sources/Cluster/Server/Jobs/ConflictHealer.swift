@@ -1,6 +1,5 @@
 import ClusterAPI
 import Logging
-import Protocol
 import Raft
 import RaftRecovery
 import Units
@@ -11,8 +10,9 @@ struct ConflictHealer<Ports: MemberPorts>: RepeatedJob {
     /// The conflict of the round before. Other servers with the same conflict have noticed it by now.
     var known: LogConflict?
     var roundsWithoutLeader: Int = 0
-    /// In so many surveys in a row, a member has followed a server that this one has removed.
-    var sightings: Int = 0
+    /// The revoked leader that the last survey has found.
+    var sighted: NodeID?
+    var pardoned: NodeID?
 
     mutating func work() async throws {
         let conflict: LogConflict? = self.server.conflict
@@ -35,17 +35,34 @@ struct ConflictHealer<Ports: MemberPorts>: RepeatedJob {
             else { break }
             return try await self.server.rejoin(losing: conflict.entries)
         }
-        if self.roundsWithoutLeader == 0 { self.sightings = 0 }
-        if self.roundsWithoutLeader % 5 == 4 { try await self.healLostRemoval() }
+        if let pardoned = self.pardoned,
+            !self.server.hasRevoked(pardoned) || self.server.leader?.member.id ?? pardoned != pardoned
+        {
+            self.pardon(nil)
+        }
+        if self.roundsWithoutLeader == 0 { self.sighted = nil }
+        if self.roundsWithoutLeader % 5 == 4 { await self.lookForRevokedLeader() }
     }
 
-    /// This server refuses a server that it has removed, so it never hears that one lead. A member that keeps following it proves
-    /// that it has a quorum, and that the removal is lost.
-    private mutating func healLostRemoval() async throws {
-        let leaders: [NodeID] = await self.server.surveyOthers().servers.map { NodeID($0.leader) }
-        self.sightings = leaders.contains { $0 != .none && self.server.hasRevoked($0) } ? self.sightings + 1 : 0
-        guard self.sightings >= 3, case let own = await self.server.statusHere(), own.leader == 0, own.lastIndex > 0
-        else { return }
-        try await self.server.rejoin(losing: LogIndex(own.configurationIndex)...LogIndex(own.lastIndex))
+    /// This server never hears a leader that it has revoked. A quorum has stored that revocation. So it was undone or lost, if half of
+    /// the voters keep following that leader. The leader's log then shows which.
+    private mutating func lookForRevokedLeader() async {
+        let configuration: Configuration = self.server.currentConfiguration
+        let leaders: [NodeID] = await self.server.surveyOthers().servers.filter { configuration.isVoter(NodeID($0.id)) }
+            .map { NodeID($0.leader) }
+        let found: NodeID? = leaders.first { leader in
+            self.server.hasRevoked(leader) && 2 * leaders.count { $0 == leader } >= configuration.voters.count
+        }
+        self.pardon(exchange(&self.sighted, with: found) == found ? found : nil)
+    }
+
+    private mutating func pardon(_ leader: NodeID?) {
+        if let leader, leader != self.pardoned {
+            self.server.logger.warning(
+                "the other servers follow one whose removal was undone or lost, so this server accepts it too",
+                metadata: ["leader": "\(leader)"])
+        }
+        self.pardoned = leader
+        self.server.pardon(leader)
     }
 }

@@ -24,9 +24,9 @@ struct FormerServerCaller: RepeatedJob {
         self.hasRecovered = server.generations.own?.survivor.id == server.nodeID
     }
 
-    mutating func work() async {
-        var returned: [Member] = []
-        defer { self.server.life.withLock { $0.returned = returned } }
+    mutating func work() async throws {
+        var (returned, second): ([Member], [Member]) = ([], [])
+        defer { self.server.life.withLock { ($0.returned, $0.secondCluster) = (returned, second) } }
         guard let own = self.server.generations.own else { return }
         let (wall, last): (UInt64, UInt64) = (SystemClock.wallTime(), own.time &+ Self.lookingTime.rawValue)
         if wall < last { self.end = max(self.end, SystemClock.now() + min(Nanoseconds(last - wall), Self.lookingTime)) }
@@ -34,7 +34,13 @@ struct FormerServerCaller: RepeatedJob {
         if exchange(&self.hasRecovered, with: false), members.count == 1 {
             self.end = SystemClock.now() + Self.lookingTime
         }
-        guard SystemClock.now() < self.end, own.isRestore ? self.hasTakenOver(in: own) : self.server.isLeader else {
+        guard SystemClock.now() < self.end else { return }
+        guard own.isRestore ? self.hasTakenOver(in: own) : self.server.isLeader else {
+            guard self.server.isLeader else { return }
+            let working: [String] = try await self.server.survey(replaced: own.replaced).servers.filter {
+                $0.leader != 0
+            }.map(\.place)
+            second = own.replaced.filter { working.contains($0.address) }
             return
         }
         let former: [Member] = own.replaced.filter { old in !members.contains { $0.address == old.address } }

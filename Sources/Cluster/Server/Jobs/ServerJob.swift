@@ -72,6 +72,7 @@ extension Server: JobPorts {
             GenerationFollower(server: self),
             FormerServerCaller(server: self),
             RecoveryResponder(server: self),
+            RemovalFinder(server: self),
             LeaveFinisher(server: self),
             LostWritesWatcher(server: self),
             RoundTripMeter(server: self),

@@ -15,6 +15,8 @@ public protocol MemberPorts: JobPorts, AgentPorts {
 
     func address(of id: NodeID) -> String?
     func hasRevoked(_ server: NodeID) -> Bool
+    /// Accepts this server although it is revoked. Nil ends that.
+    func pardon(_ leader: NodeID?)
     func statusHere() async -> PeerRaftStatus
     /// Nil without a response. A response may report an error.
     func send(_ request: PeerRequest, to address: String, timeout: Nanoseconds) async -> PeerResponse?

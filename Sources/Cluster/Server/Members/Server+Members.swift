@@ -32,7 +32,13 @@ extension Server: MemberPorts {
         try? await self.pool.call(request, to: address, timeout: timeout)
     }
 
-    public func hasRevoked(_ server: NodeID) -> Bool { self.loop.published.withLock { $0.registry.isRevoked(server) } }
+    public func hasRevoked(_ server: NodeID) -> Bool {
+        self.loop.published.withLock {
+            $0.registry.isRevoked(server) || !$0.isReady && self.formerMembersAtStart.contains(server)
+        }
+    }
+
+    public func pardon(_ leader: NodeID?) { self.loop.published.withLock { $0.pardoned = leader } }
 
     public func survey(of addresses: [String]) async -> Survey { await Survey(of: addresses, through: self.pool) }
 
@@ -68,13 +74,13 @@ extension Server: MemberPorts {
 
     private func writeList(of entries: ClosedRange<LogIndex>) async throws {
         let (first, last): (LogIndex, LogIndex) = (entries.lowerBound, entries.upperBound)
-        let log: LogSummary = try await self.logSummary(from: first, count: LogSummary.entriesMax)
-        let rows: [String] = log.entries.filter { entries.contains($0.index) }.map {
+        let log: LogSummary = try await self.logSummary(from: first, count: LogSummary.entriesMax, isDetailed: true)
+        let rows: [String] = log.entries.map {
             "\($0.index) \(String($0.text.prefix(300)).debugDescription)\n"
         }
         let head: String =
             "The cluster has lost at least the entries \(first) to \(last) of the log in raft.left-\(self.nodeID). "
-            + "These are \(rows.count) of them:\n"
+            + "Later ones may have been acknowledged, too. These are the first \(rows.count):\n"
         try await self.files.run { [path = self.lostWritesPath] in
             let files = PosixFileSystem()
             try files.write(path, at: try files.size(path) ?? 0, Array((head + rows.joined()).utf8))

@@ -47,6 +47,8 @@ public struct Published: Sendable {
     /// Why the server stopped. Nil while it runs.
     var halted: String?
     public var conflict: LogConflict?
+    /// This server accepts that leader although it has revoked it: see `ConflictHealer`.
+    public var pardoned: NodeID?
 
     public init(_ registry: Registry) { self.state = SharedRegistry(registry) }
 

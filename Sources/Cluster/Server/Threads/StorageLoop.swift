@@ -44,6 +44,7 @@ final class StorageLoop: @unchecked Sendable {
     private let logger: Logger
     private let report: @Sendable (ReplicaInput) -> Void
     private let fatal: @Sendable (String) -> Void
+    private let lastApplied: @Sendable () -> (LogIndex, Term)
     private var waiting: [PersistBatch] = []
     private var isFull = false {
         didSet { self.isWithoutRoom.store(self.isFull, ordering: .relaxed) }
@@ -53,10 +54,12 @@ final class StorageLoop: @unchecked Sendable {
 
     init(
         directory: String, logger: Logger, report: @escaping @Sendable (ReplicaInput) -> Void,
-        fatal: @escaping @Sendable (String) -> Void, hasLeader: @escaping @Sendable () -> Bool
+        fatal: @escaping @Sendable (String) -> Void, hasLeader: @escaping @Sendable () -> Bool,
+        lastApplied: @escaping @Sendable () -> (LogIndex, Term)
     ) {
         self.watch = LogWatch(logger: logger, report: report, hasLeader: hasLeader)
         self.directory = directory
+        self.lastApplied = lastApplied
         self.logger = logger
         self.report = report
         self.fatal = fatal
@@ -193,6 +196,8 @@ final class StorageLoop: @unchecked Sendable {
         let now = SystemClock.now()
         guard always || now.since(self.promiseWrittenAt) >= .seconds(1) else { return }
         self.promiseWrittenAt = now
+        let (index, term): (LogIndex, Term) = self.lastApplied()
+        storage.noteCommitted(index, term: term)
         do {
             try storage.writePromise()
         } catch {

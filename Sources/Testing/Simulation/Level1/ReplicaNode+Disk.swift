@@ -135,6 +135,7 @@ extension ReplicaNode {
             }
             if self.world.now - self.promiseWrittenAt >= SwarmOptions.second {
                 self.promiseWrittenAt = self.world.now
+                storage.noteCommitted(LogIndex(self.appliedIndex), term: self.replica?.registry.appliedTerm ?? .zero)
                 try storage.writePromise()
                 self.backup?.promised = storage.lastIndex
             }

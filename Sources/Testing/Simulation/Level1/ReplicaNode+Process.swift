@@ -40,7 +40,7 @@ extension ReplicaNode {
             return
         }
         if message != sent { self.invariants.fail("I19", "a message changed on the wire: \(sent)") }
-        if self.server?.hasRevoked(message.from) == true { return }
+        if self.server?.refuses(message.from) == true { return }
         if message.to == self.id { self.handle(.message(message)) } else { self.checkIgnored(message) }
     }
 

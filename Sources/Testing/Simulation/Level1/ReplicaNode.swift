@@ -33,6 +33,7 @@ final class ReplicaNode: SimulatedNode {
     var compactThrough = LogIndex.zero
     var diskTrouble = DiskTrouble()
     var backup: Backup?
+    var formerMembersAtStart: [NodeID] = []
     /// How many frames of the write-ahead log the last process knew as committed.
     var committedFrames: Int = 0
     var plan = CrashPlan()
@@ -138,6 +139,7 @@ final class ReplicaNode: SimulatedNode {
             let snapshots = try SnapshotStore(directory: "\(Self.directory)/snapshots", fileSystem: self.disk)
             let recovery = try storage.recover(snapshots: snapshots)
             self.storage = storage
+            if self.world.level == 4 { self.formerMembersAtStart = recovery.restored.formerMembers }
             self.snapshots = snapshots
             self.history?.recovered(slot: self.slot, recovery.restored, findings: recovery.findings)
             let replica = Replica(

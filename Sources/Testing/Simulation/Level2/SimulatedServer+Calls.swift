@@ -104,7 +104,7 @@ extension SimulatedServer {
 
     /// Finds the server that gets a call. In runs that change addresses, it is the one at the expected address.
     private func slot(reaching id: NodeID) -> Int? {
-        if self.hasRevoked(id) { return nil }
+        if self.refuses(id) { return nil }
         if let peers = self.node.peers { return peers.address(of: id).flatMap { peers.reach($0) }?.slot }
         return self.world.slot(of: id).flatMap { self.world.nodes[$0].isUp ? $0 : nil }
     }
@@ -134,7 +134,7 @@ extension SimulatedServer {
             return self.world.invariants.fail("I19", "s\(slot)'s call can't be read")
         }
         let caller: NodeID = self.world.nodes[slot].id
-        if self.hasRevoked(caller) { return }
+        if self.refuses(caller) { return }
         var back = call
         back.isAnswer = true
         let reply: @Sendable (PeerResponse) -> Void = { [unowned self, back] response in

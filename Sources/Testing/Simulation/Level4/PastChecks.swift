@@ -27,6 +27,8 @@ final class PastChecks {
     private var acknowledged: [(key: ByteKey, index: LogIndex)] = []
     private var witnesses: [Int: Witness] = [:]
     private var lastRunning: [NodeID: UInt64] = [:]
+    /// The servers that have a conflict.
+    private var contradicted: Set<Int> = []
     private var hasGoneBack: Bool = false
 
     init(in world: World) { self.world = world }
@@ -35,6 +37,11 @@ final class PastChecks {
 
     func observe(_ node: ReplicaNode) {
         self.lastRunning[node.id] = self.world.now
+        if node.replica?.raft.conflict == nil {
+            self.contradicted.remove(node.slot)
+        } else if self.contradicted.contains(node.slot), node.server?.currentView != nil {
+            self.fail("I36", "s\(node.slot) shows its state during a conflict")
+        }
         let position = Position(index: LogIndex(node.appliedIndex), term: node.replica?.registry.appliedTerm ?? .zero)
         guard self.observed.updateValue(position, forKey: node.slot) != position, let plain = node.stateHash else {
             return
@@ -49,10 +56,11 @@ final class PastChecks {
 
     func traced(_ event: TraceEvent, slot: Int) {
         switch event {
-        case .contradicted where !self.hasGoneBack:
-            self.fail("I37", "s\(slot) reports a loss, but no disk has gone back")
+        case .contradicted:
+            self.noteReport(at: slot)
+            self.contradicted.insert(slot)
         // The sender may no longer know where the pasts part.
-        case .snapshotInstalled: self.witnesses[slot] = nil
+        case .snapshotInstalled where !self.contradicted.contains(slot): self.witnesses[slot] = nil
         case .configurationAppended(let next, _) where next.isJoint && self.world.nodes[slot].status.role == .leader:
             // The leader may have been suspended between its check and the change.
             let since: UInt64 = max(self.world.now, 8 * SwarmOptions.second) - 8 * SwarmOptions.second
@@ -62,6 +70,19 @@ final class PastChecks {
             }
         default: break
         }
+    }
+
+    func noteReport(at slot: Int) {
+        if !self.hasGoneBack { self.fail("I37", "s\(slot) reports a loss, but no disk has gone back") }
+    }
+
+    /// Without a rollback and a restore, the settled cluster has each acknowledged write.
+    func checkEnd() {
+        guard !self.hasGoneBack, let registry = (self.world.nodes[0] as? ReplicaNode)?.replica?.registry,
+            registry.restoreIndex == 0,
+            let lost = self.acknowledged.first(where: { registry.kvEntry($0.key).value == nil })
+        else { return }
+        self.fail("I37", "the write of \(lost.key) is lost, but no disk has gone back")
     }
 
     func noteWrite(of key: ByteKey, at index: LogIndex) {
@@ -108,6 +129,7 @@ final class PastChecks {
                 let configuration: Configuration = server.currentConfiguration
                 return [configuration.voters, configuration.outgoing].compactMap { $0 }.contains { voters in
                     2 * voters.count { side.contains($0.id) } <= voters.count
+                        && voters.contains { self.world.slot(of: $0.id) == nil }
                 }
             }
     }

@@ -104,12 +104,27 @@ final class Pasts: @unchecked Sendable {
         for node in self.nodes where node.isUp {
             let isMember: Bool = leader.configuration.contains(node.id)
             self.roundsOutside[node.id] = isMember ? 0 : self.roundsOutside[node.id, default: 0] + 1
-            if self.roundsOutside[node.id] ?? 0 > 15 {
+            // A server that was replaced at its own address must find that out by itself.
+            let isReplaced: Bool =
+                !registry.isRevoked(node.id)
+                && leader.configuration.allMembers.contains { $0.name == self.world.member(node.slot).name }
+            if var shutOut = Ledger(registry).shutOut(node.id), registry.isRevoked(node.id), self.random.chance(0.1) {
+                shutOut.isLifted = true
+                self.undo(shutOut, of: self.world.member(node.slot), at: leader)
+            } else if self.roundsOutside[node.id] ?? 0 > 15 && !isReplaced {
                 self.startEmpty(node)
             } else if !isMember, node.status.last == 0, !registry.isRevoked(node.id) {
                 let member: Member = self.world.member(node.slot)
                 self.on(leader) { _ = await $0.administerHere(.join(member), timeout: .seconds(2)) }
             }
+        }
+    }
+
+    private func undo(_ shutOut: ShutOut, of member: Member, at leader: ReplicaNode) {
+        self.on(leader) { server in
+            guard await server.administerHere(.join(member), timeout: .seconds(2)) == nil else { return }
+            _ = try await server.propose(
+                DocumentStore.putting(shutOut.document), identity: "operator", timeout: .seconds(2))
         }
     }
 

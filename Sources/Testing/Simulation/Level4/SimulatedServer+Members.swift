@@ -21,7 +21,17 @@ extension SimulatedServer: MemberPorts {
     var conflict: LogConflict? { self.published.withLock { $0.conflict } }
 
     func address(of id: NodeID) -> String? { self.world.slot(of: id).map(self.world.addresses.address) }
-    func hasRevoked(_ server: NodeID) -> Bool { self.published.withLock { $0.registry.isRevoked(server) } }
+
+    func hasRevoked(_ server: NodeID) -> Bool {
+        self.published.withLock {
+            $0.registry.isRevoked(server) || !$0.isReady && self.node.formerMembersAtStart.contains(server)
+        }
+    }
+
+    func pardon(_ leader: NodeID?) { self.published.withLock { $0.pardoned = leader } }
+    func refuses(_ server: NodeID) -> Bool {
+        self.hasRevoked(server) && self.published.withLock { $0.pardoned != server }
+    }
 
     func statusHere() async -> PeerRaftStatus {
         self.isOver ? PeerRaftStatus() : self.node.replica?.status(at: self.time.now) ?? PeerRaftStatus()
@@ -66,6 +76,7 @@ extension SimulatedServer: MemberPorts {
     func rejoin(losing entries: ClosedRange<LogIndex>?) async throws {
         if self.isOver { return }
         self.world.record(.amnesia, slot: self.node.slot, entries?.lowerBound.rawValue ?? 0, note: "joins again")
+        if entries != nil { self.world.pasts?.checks.noteReport(at: self.node.slot) }
         self.world.pasts?.startEmpty(self.node)
     }
 

@@ -11,7 +11,10 @@ extension Simulation {
         if world.invariants.finding == nil { world.heal() }
         let writes: Int = world.tally.writes + Self.writesFloor
         for _ in 0..<120 where world.invariants.finding == nil {
-            if world.tally.writes >= writes, pasts.checks.unsettled == nil { return Self.floors(world) }
+            if world.tally.writes >= writes, pasts.checks.unsettled == nil {
+                pasts.checks.checkEnd()
+                return world.invariants.finding.map { .safety($0) } ?? Self.floors(world)
+            }
             world.run(to: world.now + SwarmOptions.second)
         }
         if let finding = world.invariants.finding { return .safety(finding) }

@@ -1,0 +1,124 @@
+# takes: 110 s
+"""Servers that are no members any more start again, and could be a quorum."""
+
+import shutil
+import time
+
+import advice
+import doctor
+import pytest
+from harness import PRODUCTION, SERAI, Cluster, eventually, run, stays
+
+OUTLIVED = "has led a second one from an old disk"
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    with Cluster(tmp_path, PRODUCTION.sized(servers=3, agents=1)) as running:
+        running.expect("was removed from the cluster")
+        running.agent().put("/v1/kv/side", 1)
+        yield running
+
+
+def replace(cluster, old):
+    new = [cluster.add("server") for _ in old]
+    for server in new:
+        server.start()
+    eventually(lambda: len(new[0].voters()) == 3 + len(new))
+    for server in old:
+        eventually(lambda server=server: server.serai("leave"))
+        eventually(lambda server=server: not server.is_running)
+    return new
+
+
+def take_image(server):
+    server.kill()
+    shutil.copytree(server.data, server.data.with_name("image"))
+    server.start()
+
+
+def go_back(server):
+    server.wipe()
+    shutil.copytree(server.data.with_name("image"), server.data, dirs_exist_ok=True)
+    server.start(wait=False)
+
+
+def test_images_of_removed_servers_take_no_real_one_and_stop(cluster):
+    real, *old = cluster.servers
+    for server in old:
+        take_image(server)
+    new = replace(cluster, old)
+    real.put("/v1/kv/side", 2)
+    for server in (real, *new):
+        server.kill()
+    for server in old:
+        go_back(server)
+    eventually(lambda: old[0].put("/v1/kv/side", 3))
+    real.start(wait=False)
+    stays(lambda: not real.logged("the leader lacks writes"), seconds=4)
+    for server in new:
+        server.start(wait=False)
+    (halted,) = eventually(lambda: [server for server in old if server.logged(OUTLIVED)])
+    assert OUTLIVED in doctor.finds(halted, "node-refused", halted, only=True)["Summary"]
+    eventually(lambda: cluster.agent().get("/v1/kv/side?raw") == 2)
+
+
+def test_servers_that_have_left_found_no_cluster(cluster):
+    old = list(cluster.servers)
+    addresses = [f"{one.host}:{one.port('server')}" for one in old]
+    new = replace(cluster, old)
+    for server in new:
+        server.kill()
+    for server in old:
+        server.config["retry_join"] = addresses
+        server.start(wait=False)
+    eventually(lambda: all(server.logged("this server has left a cluster") for server in old))
+    stays(lambda: not old[0].get("/v1/status/peers"), seconds=3)
+    for server in new:
+        server.start(wait=False)
+    for server in old:
+        assert eventually(lambda server=server: server.get("/v1/kv/side?raw")) == 1
+        eventually(lambda server=server: not list(server.data.glob("raft.left-*/leaving")))
+
+
+def test_a_single_last_write_is_reported(cluster):
+    cluster.expect("the leader lacks writes")
+    alone = cluster.leader()
+    off, rolled_back = (one for one in cluster.servers if one is not alone)
+    take_image(rolled_back)
+    off.kill()
+    alone.put("/v1/kv/last")
+    # The file with the commit index is written once a second.
+    time.sleep(2)
+    alone.kill()
+    go_back(rolled_back)
+    off.start()
+    alone.start(wait=False)
+    listed = alone.data / "lost-writes.txt"
+    eventually(lambda: listed.exists() and "kvPut last" in listed.read_text())
+
+
+def test_doctor_leads_back_from_a_recovery_that_was_rolled_back(cluster):
+    cluster.expect("from before", "refus")
+    survivor, *lost = cluster.servers
+    take_image(survivor)
+    for server in cluster.servers:
+        server.kill()
+    run(SERAI, "operator", "raft", "recover", "-data-dir", survivor.data, "-allow-data-loss")
+    survivor.start()
+    eventually((cluster.agent().data / "generation").exists)
+    go_back(survivor)
+    advice.follow(cluster, survivor, doctor.finds(survivor, "node-refused", survivor, only=True))
+    cluster.agent().kill()
+    (cluster.agent().data / "generation").unlink()
+    for node in (survivor, *lost, cluster.agent()):
+        node.start(wait=False)
+    assert eventually(lambda: cluster.agent().get("/v1/kv/side?raw")) == 1
+
+
+def test_doctor_says_why_a_server_is_not_added(cluster):
+    twin = cluster.add("server")
+    twin.config["node_name"] = cluster.servers[0].name
+    twin.start(wait=False)
+    assert "choose another node name" in doctor.finds(twin, "node-refused", cluster.servers[0])["Summary"]
+    twin.kill()

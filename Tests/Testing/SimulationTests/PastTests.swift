@@ -1,0 +1,31 @@
+import Simulation
+import Testing
+
+@Suite struct PastTests {
+    @Test func serversSurviveDisksThatGoBack() {
+        var total = Tally()
+        for seed in UInt64(1)...40 {
+            let report = Simulation.run(seed: seed, level: 4, traceCapacity: 1)
+            #expect(report.outcome == .pass, "seed \(seed): \(report.outcome)")
+            total.add(report.tally)
+        }
+        for (fault, count) in zip(SwarmOptions.Fault.allCases, total.faults)
+        where SwarmOptions.Fault.onlyLevelFour.contains(fault) {
+            #expect(count > 0, "\(fault) never happened")
+        }
+    }
+
+    @Test func aSeedPlaysTheSameTwice() {
+        for seed in UInt64(1)...4 {
+            #expect(Simulation.run(seed: seed, level: 4).traceHash == Simulation.run(seed: seed, level: 4).traceHash)
+        }
+    }
+
+    @Test func theCanaryIsReported() {
+        #expect(Simulation.run(seed: 50, level: 4, canary: true).outcome.name == "safety")
+    }
+
+    @Test func newServersGoOnRemovingWhatIsOver() {
+        #expect(Simulation.run(seed: 91_000_368, level: 3).outcome == .pass)
+    }
+}
