@@ -139,6 +139,9 @@ enum CatalogHandlers {
             deregister.serviceID = try fields.string("ServiceID")
             deregister.checkID = try fields.string("CheckID")
             datacenter = try fields.string("Datacenter")
+            if deregister.serviceID.isEmpty, deregister.checkID.isEmpty {
+                try NodeRemovalGuard.check(json, node: deregister.node)
+            }
             return deregister
         }
         if !datacenter.isEmpty && datacenter != api.cluster.identity.datacenter {

@@ -132,6 +132,8 @@ enum LockEvent: Sendable {
     case refused(String, isOutOfReach: Bool)
     /// The time given by -timeout is over.
     case late
+    /// The lock is not free.
+    case waiting
     case signal(Int32)
     case lost(String)
     case childEnded
@@ -148,9 +150,13 @@ final class LockedRun {
     private var holders: [any LockHolder] = []
     private let events: AsyncStream<LockEvent>.Continuation
     private var iterator: AsyncStream<LockEvent>.Iterator
+    private var isLate: Bool = false
+    private var hasWaited: Bool = false
     private var tasks: [Task<Void, Never>] = []
 
     private static let grace = 5
+    /// The requests for a free lock get this long, whatever the timeout is.
+    private static let requestTime: Duration = .seconds(5)
 
     init(
         command: LockCommand, holders: [any LockHolder], events: AsyncStream<LockEvent>.Continuation,
@@ -192,21 +198,24 @@ final class LockedRun {
             self.spawn {
                 try? await Task.sleep(for: timeLimit)
                 events.yield(.late)
+                // Servers that don't answer count like a holder.
+                try? await Task.sleep(for: max(.zero, Self.requestTime - timeLimit))
+                events.yield(.waiting)
             }
         }
         var grant: LockGrant?
         var skipped: [(key: String, reason: String)] = []
         do {
             for holder in self.wanted {
-                self.spawn { events.yield(await Self.outcome(ofAcquiring: holder)) }
-                switch await self.next() {
+                self.spawn { events.yield(await Self.outcome(ofAcquiring: holder, events)) }
+                switch await self.nextOfAcquisition() {
                 case .acquired(let next):
                     self.holders.append(holder)
                     grant = grant ?? next
                     grant?.fence = next.fence
                 case .refused(let text, isOutOfReach: true): skipped.append((holder.key, text))
                 case .refused(let text, _), .lost(let text): throw CommandFailure("Lock acquisition failed: \(text)")
-                case .late, .signal, .childEnded, .due, nil:
+                case .late, .waiting, .signal, .childEnded, .due, nil:
                     throw CommandFailure("Shutdown triggered or timeout during lock acquisition")
                 }
             }
@@ -224,8 +233,22 @@ final class LockedRun {
         return grant
     }
 
-    private static func outcome(ofAcquiring holder: any LockHolder) async -> LockEvent {
-        do { return .acquired(try await holder.acquire()) } catch {
+    /// The timeout limits the wait for other holders. A free lock is taken even if that takes longer.
+    private func nextOfAcquisition() async -> LockEvent? {
+        while !(self.isLate && self.hasWaited) {
+            switch await self.next() {
+            case .late: self.isLate = true
+            case .waiting: self.hasWaited = true
+            case let other: return other
+            }
+        }
+        return .late
+    }
+
+    private static func outcome(ofAcquiring holder: any LockHolder, _ events: AsyncStream<LockEvent>.Continuation) async
+        -> LockEvent
+    {
+        do { return .acquired(try await holder.acquire { events.yield(.waiting) }) } catch {
             return .refused("\(error)", isOutOfReach: [301, 403].contains((error as? APIClientError)?.refusal?.status))
         }
     }
@@ -263,7 +286,7 @@ final class LockedRun {
                     self.command.tell("Killing child pid \(child.id)")
                 }
                 child.send(signal)
-            case .acquired, .refused, .late:
+            case .acquired, .refused, .late, .waiting:
                 continue
             }
         }

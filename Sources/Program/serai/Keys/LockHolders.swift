@@ -32,7 +32,8 @@ protocol LockHolder: Sendable {
     /// The key that names the holders.
     var key: String { get }
     /// Returns when the lock is held. Waits without a limit.
-    func acquire() async throws -> LockGrant
+    /// - Parameter waits: called whenever the lock turns out not to be free.
+    func acquire(waits: @Sendable () -> Void) async throws -> LockGrant
     /// Waits for a change after `index`, then returns whether the lock is still held and the index of that response.
     func isHeld(after index: UInt64) async throws -> (held: Bool, index: UInt64)
     func release() async throws
@@ -136,7 +137,7 @@ struct KeyLock: LockHolder {
     /// The flags with which Consul marks a lock's key.
     static let flags: UInt64 = 0x2ddc_cbc0_58a5_0c18
 
-    func acquire() async throws -> LockGrant {
+    func acquire(waits: @Sendable () -> Void) async throws -> LockGrant {
         var index: UInt64 = 0
         while true {
             let after = index
@@ -147,11 +148,13 @@ struct KeyLock: LockHolder {
             let entry = seen[self.key]
             if let entry, entry.Flags != Self.flags { throw LockRefusal(text: "Existing key does not match lock use") }
             if let holder = entry?.Session, !holder.isEmpty, holder != self.store.session {
+                waits()
                 Progress.note("\(self.key) is held by session \(holder); waiting")
                 index = BlockingQuery.index(after: index, answered: seen.index)
                 continue
             }
             if let grant = try await self.store.patiently({ try await self.tryAcquire() }) { return grant }
+            waits()
             index = 0
             // The key was free, but the write was refused. Either the lock delay of the last holder is still running,
             // or another client was faster. The next read shows which.

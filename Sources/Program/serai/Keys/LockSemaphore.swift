@@ -47,7 +47,7 @@ struct Semaphore: LockHolder {
             index: seen.index)
     }
 
-    func acquire() async throws -> LockGrant {
+    func acquire(waits: @Sendable () -> Void) async throws -> LockGrant {
         // Checks first that an existing key belongs to a semaphore, before anything is written next to it.
         _ = try await self.store.patiently { try await self.view(after: 0) }
         let entered = try await self.store.patiently {
@@ -61,6 +61,7 @@ struct Semaphore: LockHolder {
             let seen = try await self.store.patiently { try await self.view(after: after) }
             try Task.checkCancellation()
             if seen.holders.count >= self.limit, !seen.holders.contains(self.store.session) {
+                waits()
                 Progress.note("all \(self.limit) places of \(self.prefix) are held; waiting")
                 index = BlockingQuery.index(after: index, answered: seen.index)
                 continue
