@@ -10,6 +10,7 @@ from typing import Any
 import faults
 
 REFUSED = "another machine runs with the same data directory"
+REPORT = "lost-writes.txt"
 
 
 def copy_disk(node: Any, to: pathlib.Path) -> pathlib.Path:
@@ -62,10 +63,11 @@ class Clone(faults.Fault):
         (node,), spare = self.struck, self.machine()
         demand(self.run, lambda: node.read("/v1/catalog/nodes") is not None, f"{node.name} fails before it is copied")
         spare.wipe()
-        (spare.folder / "log").write_text("")
+        log = spare.folder / "log"
+        log.write_text("")
         copy_disk(node, spare.data)
         self.start_like(node, node.name)
-        demand(self.run, lambda: REFUSED in (spare.folder / "log").read_text(), f"a copy of {node.name} was not refused")
+        demand(self.run, lambda: REFUSED in log.read_text(), f"a copy of {node.name} was not refused")
         self.run.facts["copies started"] += 1
 
     def end(self) -> None:
@@ -79,38 +81,46 @@ class Clone(faults.Fault):
 
 
 class Fork(faults.Membership):
-    """One of three servers is off, and the others elect a leader. Then one of them is rolled back while the last is paused.
+    """A minority is off during an election. Then one server is rolled back while the rest is paused.
 
-    That loses acknowledged writes, so the judge is informed. The paused server must report them, and join again.
+    That loses acknowledged writes, so the judge is informed. The paused servers must report them, and join again.
     """
 
     target = "all"
 
     def begin(self) -> None:
-        self.alone, self.rolled_back, self.off = self.random.sample(self.struck, 3)
+        self.rolled_back, *others = self.random.sample(self.struck, len(self.struck))
+        self.paused, self.off = others[::2], others[1::2]
         self.began = time.monotonic_ns()
         self.image = copy_disk(self.rolled_back, self.run.copies / "fork")
-        self.off.kill()
+        for node in self.off:
+            node.kill()
         self.run.command("operator", "raft", "transfer-leader")
 
     def end(self) -> None:
-        self.alone.pause()
+        for node in self.paused:
+            node.pause()
         start_from(self.image, self.rolled_back)
-        self.off.start()
-        demand(self.run, lambda: self.off.read("/v1/catalog/nodes"), "two servers elect no leader after a rollback")
-        self.alone.resume()
-        report = self.alone.data / "lost-writes.txt"
-        demand(self.run, report.exists, f"{self.alone.name} reports no lost writes")
+        for node in self.off:
+            node.start()
+        self.wait_for_state(self.rolled_back)
+        for node in self.paused:
+            node.resume()
+            demand(self.run, (node.data / REPORT).exists, f"{node.name} reports no lost writes")
         self.run.restores.append((self.began, time.monotonic_ns()))
-        demand(self.run, lambda: self.alone.read("/v1/catalog/nodes"), f"{self.alone.name} does not serve again")
-        self.run.wait_until_taken_in(self.alone)
+        for node in self.paused:
+            self.wait_for_state(node)
+            self.run.wait_until_taken_in(node)
+            (node.data / REPORT).unlink(missing_ok=True)
         self.run.wait_for_voters()
-        report.unlink(missing_ok=True)
         self.run.facts["pasts lost"] += 1
+
+    def wait_for_state(self, node: Any) -> None:
+        demand(self.run, lambda: node.read("/v1/catalog/nodes"), f"{node.name} does not serve after a rollback")
 
 
 class Return(faults.Membership):
-    """A server leaves. Its machine then starts from an older image, and must get no state. At the end it starts empty."""
+    """A server leaves. It then starts from an older image, and must get no state. At the end it starts empty."""
 
     target = "all"
 

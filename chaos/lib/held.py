@@ -248,7 +248,7 @@ def expected_of(fault: Any) -> Expected | None:
     """None where doctor has nothing to say. A kind of fault that is not listed here is an error."""
     kind, struck = fault.options["kind"], fault.struck
     match kind:
-        case "restore" | "grow" | "few-files" | "recover" | "rotate-key" | "shut-out":
+        case "restore" | "grow" | "few-files" | "recover" | "rotate-key" | "shut-out" | "fork" | "return":
             return None
         case "stop" if not struck[0].is_server:
             return None  # the agent has left the cluster
