@@ -71,16 +71,22 @@ def remove(server, gone):
     server.serai("operator", "raft", "remove-peer", f"-id={gone}")
 
 
-@pytest.mark.parametrize("meanwhile", [elect, elect_after_starts, remove])
-def test_the_past_of_the_quorum_wins_everywhere(own, meanwhile):
+@pytest.mark.parametrize(
+    ("meanwhile", "off_leads"), [(elect, True), (elect_after_starts, True), (remove, True), (remove, False)]
+)
+def test_the_past_of_the_quorum_wins_everywhere(own, meanwhile, off_leads):
     own.expect("was removed")
     alone, _, off = split(own, meanwhile)
-    if meanwhile is remove and off.get("/v1/agent/self")["Stats"]["raft"]["state"] != "Leader":
+    # A leader of a later term begins its comparison far behind the place where the pasts part.
+    elect(off, None)
+    eventually(lambda: off.put("/v1/kv/elected"))
+    if (off.get("/v1/agent/self")["Stats"]["raft"]["state"] == "Leader") != off_leads:
         elect(off, None)
     alone.send(signal.SIGCONT)
     eventually((alone.data / "lost-writes.txt").exists, seconds=60)
     for node in (*own.servers, own.agent()):
         eventually(lambda node=node: port_at(node) == 1, what=f"{node} has the quorum's past")
+    assert "kvPut ahead" in (alone.data / "lost-writes.txt").read_text()
 
 
 def test_an_operator_chooses_when_no_past_has_a_quorum(own):

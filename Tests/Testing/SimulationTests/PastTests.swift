@@ -15,6 +15,10 @@ import Testing
         }
     }
 
+    @Test func aServerHealsAlthoughItHasRemovedTheLeadersFollower() {
+        #expect(Simulation.run(seed: 92_000_243, level: 4).outcome == .pass)
+    }
+
     @Test func aSeedPlaysTheSameTwice() {
         for seed in UInt64(1)...4 {
             #expect(Simulation.run(seed: seed, level: 4).traceHash == Simulation.run(seed: seed, level: 4).traceHash)

@@ -1,7 +1,9 @@
 import ClusterAPI
 import Logging
+import Protocol
 import Raft
 import RaftRecovery
+import SwiftProtobuf
 import Units
 
 /// Heals a server whose past a quorum has abandoned. It lists its lost writes in a file, and joins as a new server.
@@ -28,9 +30,7 @@ struct ConflictHealer<Ports: MemberPorts>: RepeatedJob {
                 serves nothing until a quorum continues one of the two logs. Start all servers that are down
                 """, metadata: ["leader": "\(conflict.leader)", "entries": "\(conflict.entries)"])
         case (_?, let conflict?):
-            guard conflict == known,
-                await self.server.surveyAll(including: conflict.leader).leaderWithQuorum?.id
-                    == conflict.leader.rawValue,
+            guard conflict == known, await self.hasQuorum(conflict.leader),
                 self.server.conflict == conflict, self.server.leader == nil
             else { break }
             return try await self.server.rejoin(losing: conflict.entries)
@@ -42,6 +42,21 @@ struct ConflictHealer<Ports: MemberPorts>: RepeatedJob {
         }
         if self.roundsWithoutLeader == 0 { self.sighted = nil }
         if self.roundsWithoutLeader % 5 == 4 { await self.lookForRevokedLeader() }
+    }
+
+    /// Asks only the leader, because this server may have removed its followers, or may not know them.
+    private func hasQuorum(_ leader: NodeID) async -> Bool {
+        guard let address = self.server.address(of: leader),
+            let status = await self.server.send(.with { $0.raftAdmin.kind = .list }, to: address, timeout: .seconds(3))?
+                .raftStatus,
+            status.leader == leader.rawValue, status.commit > 0, !status.configuration.joint
+        else { return false }
+        let voters: [ServerHealth] = ServerHealth.all(status).filter(\.isVoter)
+        let following: Int = voters.count {
+            $0.member.id != self.server.nodeID.rawValue && $0.lastContact < .milliseconds(500) && !$0.isQuarantined
+                && $0.lastIndex >= status.commit
+        }
+        return 2 * following > voters.count
     }
 
     /// This server never hears a leader that it has revoked. A quorum has stored that revocation. So it was undone or lost, if half of

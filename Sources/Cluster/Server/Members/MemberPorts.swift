@@ -50,10 +50,8 @@ extension MemberPorts {
     }
 
     /// Also asks the members that only others know.
-    func surveyAll(including leader: NodeID? = nil) async -> Survey {
-        let known: Set<String> = Set(
-            self.currentConfiguration.allMembers.map(\.address) + [leader.flatMap(self.address) ?? self.ownAddress]
-        ).subtracting([self.ownAddress])
+    func surveyAll() async -> Survey {
+        let known: Set<String> = Set(self.currentConfiguration.allMembers.map(\.address)).subtracting([self.ownAddress])
         let survey: Survey = await self.survey(of: known.sorted())
         let all: Set<String> = known.union(survey.servers.flatMap(\.members).map(\.address)).subtracting([
             self.ownAddress

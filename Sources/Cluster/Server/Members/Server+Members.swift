@@ -72,18 +72,30 @@ extension Server: MemberPorts {
 
     var lostWritesPath: String { "\(self.settings.dataDirectory)/\(ServerStatus.lostWritesFile)" }
 
+    private func rows(from first: LogIndex, before end: LogIndex) async throws -> [String] {
+        try await self.logSummary(from: first, count: LogSummary.entriesMax, isDetailed: true).entries.filter {
+            $0.index < end
+        }
+        .map { "\($0.index) \(String($0.text.prefix(300)).debugDescription)\n" }
+    }
+
     private func writeList(of entries: ClosedRange<LogIndex>) async throws {
         let (first, last): (LogIndex, LogIndex) = (entries.lowerBound, entries.upperBound)
-        let log: LogSummary = try await self.logSummary(from: first, count: LogSummary.entriesMax, isDetailed: true)
-        let rows: [String] = log.entries.map {
-            "\($0.index) \(String($0.text.prefix(300)).debugDescription)\n"
-        }
-        let head: String =
-            "The cluster has lost at least the entries \(first) to \(last) of the log in raft.left-\(self.nodeID). "
-            + "Later ones may have been acknowledged, too. These are the first \(rows.count):\n"
+        let later: [String] = try await self.rows(from: first, before: LogIndex(.max))
+        // The leader has contradicted one entry. The pasts may part before it.
+        let start = LogIndex(max(first.rawValue, UInt64(LogSummary.entriesMax) + 1) - UInt64(LogSummary.entriesMax))
+        let earlier: [String] = try await self.rows(from: start, before: first)
+        let text: String = """
+            The cluster has lost at least the entries \(first) to \(last) of the log in raft.left-\(self.nodeID). Later ones may \
+            have been acknowledged, too. These are the first \(later.count):
+            \(later.joined())
+            These came before them, the newest first. They are lost down to the first that the cluster still has:
+            \(earlier.reversed().joined())
+
+            """
         try await self.files.run { [path = self.lostWritesPath] in
             let files = PosixFileSystem()
-            try files.write(path, at: try files.size(path) ?? 0, Array((head + rows.joined()).utf8))
+            try files.write(path, at: try files.size(path) ?? 0, Array(text.utf8))
             try files.sync(path)
         }
     }

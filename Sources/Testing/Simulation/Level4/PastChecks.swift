@@ -120,18 +120,21 @@ final class PastChecks {
         self.fail("I37", "s\(slot) has dropped the write of \(witness.key) without a report")
     }
 
-    /// True if two pasts face each other, and neither has a quorum because a voter's disk is gone. Only an operator can choose one.
+    /// True if no past has a quorum: each server has another, or disks of voters are gone. Only an operator can choose one then.
     var needsRecovery: Bool {
         let servers: [SimulatedServer] = self.world.nodes.compactMap { ($0 as? ReplicaNode)?.server }
-        return servers.contains { $0.conflict != nil }
-            && servers.allSatisfy { server in
-                let side: [NodeID] = servers.filter { ($0.conflict == nil) == (server.conflict == nil) }.map(\.nodeID)
-                let configuration: Configuration = server.currentConfiguration
-                return [configuration.voters, configuration.outgoing].compactMap { $0 }.contains { voters in
+        func lacksQuorum(_ server: SimulatedServer) -> Bool {
+            let side: [NodeID] = servers.filter {
+                ($0.conflict == nil) == (server.conflict == nil) && !$0.hasRevoked(server.nodeID)
+            }.map(\.nodeID)
+            let configuration: Configuration = server.currentConfiguration
+            return configuration.isEmpty
+                || [configuration.voters, configuration.outgoing].compactMap { $0 }.contains { voters in
                     2 * voters.count { side.contains($0.id) } <= voters.count
                         && voters.contains { self.world.slot(of: $0.id) == nil }
                 }
-            }
+        }
+        return self.hasGoneBack && (servers.allSatisfy { $0.conflict != nil } || servers.allSatisfy(lacksQuorum))
     }
 
     /// Why the cluster has not settled. Nil if all servers are voters that serve one state, and their jobs have done their work.

@@ -18,7 +18,7 @@ extension Simulation {
             world.run(to: world.now + SwarmOptions.second)
         }
         if let finding = world.invariants.finding { return .safety(finding) }
-        if pasts.checks.needsRecovery { return Self.floors(world) }
+        if pasts.checks.needsRecovery { return .vacuous("no past has a quorum") }
         let reason: String = pasts.checks.unsettled ?? "too few writes"
         return .liveness(Finding("I39", "120 s after the heal, \(reason): \(Self.describe(world))", time: world.now))
     }
