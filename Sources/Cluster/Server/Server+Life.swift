@@ -54,7 +54,7 @@ extension Server {
                 refusal: { [unapplied = files.unappliedShutOuts] identity in
                     let (ledger, hasLeader): (Ledger?, Bool) = loop.published.withLock { published in
                         if published.pardoned == identity.nodeID { return (nil, false) }
-                        if published.registry.isRevoked(identity.nodeID) {
+                        if published.isRevoked(identity.nodeID) {
                             return (Ledger(published.registry), published.leader != nil && published.halted == nil)
                         }
                         return (published.isReady ? nil : unapplied, false)

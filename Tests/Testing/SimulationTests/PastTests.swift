@@ -15,8 +15,10 @@ import Testing
         }
     }
 
-    @Test func aServerHealsAlthoughItHasRemovedTheLeadersFollower() {
-        #expect(Simulation.run(seed: 92_000_243, level: 4).outcome == .pass)
+    /// In these runs, the removal of a leader or of its follower is lost or undone.
+    @Test(arguments: [92_000_243, 1286, 1314, 1541] as [UInt64])
+    func noRevocationKeepsAServerFromItsCluster(seed: UInt64) {
+        #expect(Simulation.run(seed: seed, level: 4).outcome == .pass)
     }
 
     @Test func aSeedPlaysTheSameTwice() {

@@ -63,11 +63,16 @@ struct ConflictHealer<Ports: MemberPorts>: RepeatedJob {
     /// the voters keep following that leader. The leader's log then shows which.
     private mutating func lookForRevokedLeader() async {
         let configuration: Configuration = self.server.currentConfiguration
-        let leaders: [NodeID] = await self.server.surveyOthers().servers.filter { configuration.isVoter(NodeID($0.id)) }
-            .map { NodeID($0.leader) }
-        let found: NodeID? = leaders.first { leader in
-            self.server.hasRevoked(leader) && 2 * leaders.count { $0 == leader } >= configuration.voters.count
+        let voters: [Survivor] = await self.server.surveyOthers().servers.filter {
+            configuration.isVoter(NodeID($0.id))
         }
+        let found: NodeID? = voters.first { voter in
+            let following: Int = voters.count { $0.leader == voter.leader }
+            // The leader may run on the machine of a voter. With it, the others need a majority.
+            let name: String? = voter.members.first { $0.id == voter.leader }?.name
+            let needed: Int = configuration.voters.count - (configuration.voters.contains { $0.name == name } ? 1 : 0)
+            return self.server.hasRevoked(NodeID(voter.leader)) && 2 * following >= needed
+        }.map { NodeID($0.leader) }
         self.pardon(exchange(&self.sighted, with: found) == found ? found : nil)
     }
 

@@ -34,7 +34,7 @@ extension Server: MemberPorts {
 
     public func hasRevoked(_ server: NodeID) -> Bool {
         self.loop.published.withLock {
-            $0.registry.isRevoked(server) || !$0.isReady && self.formerMembersAtStart.contains(server)
+            $0.isRevoked(server) || !$0.isReady && self.formerMembersAtStart.contains(server)
         }
     }
 

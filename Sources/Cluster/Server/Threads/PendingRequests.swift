@@ -54,6 +54,11 @@ public struct Published: Sendable {
 
     var leaderMember: Member? { self.leader.flatMap { self.configuration.member($0) } }
 
+    /// A snapshot may be from between a shut-out and its undoing. The log, which is not applied yet, then has that server as a voter.
+    public func isRevoked(_ id: NodeID) -> Bool {
+        self.registry.isRevoked(id) && (self.isReady || !self.configuration.isVoter(id))
+    }
+
     /// The leader, as far as the server `id` knows. Without an address if it is that server itself.
     public func knownLeader(to id: NodeID) -> (member: Member, isSelf: Bool)? {
         if self.isLeader { return (Member(id: id), true) }

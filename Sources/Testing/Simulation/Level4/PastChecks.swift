@@ -120,7 +120,7 @@ final class PastChecks {
         self.fail("I37", "s\(slot) has dropped the write of \(witness.key) without a report")
     }
 
-    /// True if no past has a quorum: each server has another, or disks of voters are gone. Only an operator can choose one then.
+    /// True if no past has a quorum: the voters are divided, or disks of voters are gone. Only an operator can choose one then.
     var needsRecovery: Bool {
         let servers: [SimulatedServer] = self.world.nodes.compactMap { ($0 as? ReplicaNode)?.server }
         func lacksQuorum(_ server: SimulatedServer) -> Bool {
@@ -131,7 +131,8 @@ final class PastChecks {
             return configuration.isEmpty
                 || [configuration.voters, configuration.outgoing].compactMap { $0 }.contains { voters in
                     2 * voters.count { side.contains($0.id) } <= voters.count
-                        && voters.contains { self.world.slot(of: $0.id) == nil }
+                        && (servers.contains { $0.conflict != nil }
+                            || voters.contains { self.world.slot(of: $0.id) == nil })
                 }
         }
         return self.hasGoneBack && (servers.allSatisfy { $0.conflict != nil } || servers.allSatisfy(lacksQuorum))

@@ -81,7 +81,7 @@ final class Pasts: @unchecked Sendable {
         self.on(self.random.pick(self.nodes)) { server in
             let result: LogResult = try await server.propose(
                 .with { $0.kvPut.key = .init(key.bytes) }, identity: "client", timeout: .seconds(2))
-            self.checks.noteWrite(of: key, at: LogIndex(result.index))
+            if result.ok { self.checks.noteWrite(of: key, at: LogIndex(result.index)) }
         }
         self.on(self.random.pick(self.nodes)) { server in
             let term: UInt64 = server.node.status.term

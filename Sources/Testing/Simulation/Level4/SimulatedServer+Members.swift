@@ -24,7 +24,7 @@ extension SimulatedServer: MemberPorts {
 
     func hasRevoked(_ server: NodeID) -> Bool {
         self.published.withLock {
-            $0.registry.isRevoked(server) || !$0.isReady && self.node.formerMembersAtStart.contains(server)
+            $0.isRevoked(server) || !$0.isReady && self.node.formerMembersAtStart.contains(server)
         }
     }
 
