@@ -32,6 +32,8 @@ public struct Survivor: Codable, Sendable {
     /// The server's configuration. `quorums` has the voters, and during a change also the former voters.
     public var members: [Peer]
     public var quorums: [[UInt64]]
+    /// Nil for a stopped server.
+    public var configurationIndex: UInt64?
 
     public init(
         id: NodeID, place: String, cluster: String, configuration: Configuration, lastTerm: Term?, lastIndex: LogIndex,
@@ -54,7 +56,7 @@ public struct Survivor: Codable, Sendable {
             lastTerm: status.lastTerm == 0 && status.lastIndex > 0 ? nil : Term(status.lastTerm),
             lastIndex: LogIndex(status.lastIndex),
             damage: status.quarantined ? "it has lost entries and has not caught up" : nil)
-        self.leader = status.leader
+        (self.leader, self.configurationIndex) = (status.leader, status.configurationIndex)
     }
 
     /// A stopped server, as its next start would find it.

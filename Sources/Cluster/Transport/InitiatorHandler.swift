@@ -217,9 +217,10 @@ final class InitiatorHandler: ChannelInboundHandler {
             let surroundings = self.connection.surroundings
             if let peer = self.verified.identity {
                 surroundings.local.generations.hear(hello, from: peer, surroundings.security)
-                if refusal.code == .copy { self.giveUp(after: refusal, by: peer) }
             }
-            self.fail(refusal.text, refusal.code, context)
+            let mayStop: Bool = self.verified.identity.map(self.mayStopThisNode) == true
+            if refusal.code == .copy, mayStop { self.giveUp(after: refusal) }
+            self.fail(refusal.text, refusal.code == .outlived && !mayStop ? .other : refusal.code, context)
             return
         }
         switch (self.phase, message.kind) {
@@ -234,14 +235,16 @@ final class InitiatorHandler: ChannelInboundHandler {
         }
     }
 
-    /// A server that was removed or shut out still has a certificate. Its word must stop no node.
-    private func giveUp(after refusal: NodeRefusal, by peer: NodeIdentity) {
+    /// Agents, and servers that were removed or shut out, have certificates too. Their word must stop no node.
+    private func mayStopThisNode(_ peer: NodeIdentity) -> Bool {
         let surroundings: PeerConnection.Surroundings = self.connection.surroundings
-        guard peer.role == .server, surroundings.security.refusal(of: peer, level: .max) == nil,
-            !surroundings.local.generations.ignored.contains(peer.nodeID),
-            let identities = surroundings.local.identities,
-            identities.giveUp(after: refusal)
-        else { return }
+        return peer.role == .server && surroundings.security.refusal(of: peer, level: .max) == nil
+            && !surroundings.local.generations.ignored.contains(peer.nodeID)
+    }
+
+    private func giveUp(after refusal: NodeRefusal) {
+        let surroundings: PeerConnection.Surroundings = self.connection.surroundings
+        guard let identities = surroundings.local.identities, identities.giveUp(after: refusal) else { return }
         surroundings.logger.error("\(identities.advice)", metadata: ["reason": "\(refusal.text)"])
     }
 

@@ -221,7 +221,7 @@ import Units
         ("role", "role 'server' does not match the certificate's role 'agent'"),
         ("node", "node id 0000000000000008 does not match the certificate's 0000000000000009"),
         ("name", "name 'web-2' does not match the certificate's 'web-1'"),
-        ("address", "rpc address or datacenter is too long"),
+        ("address", "rpc address, host or datacenter is too long"),
     ])
     func aGreetingThatDisagreesWithTheCertificateIsRefused(lie: String, text: String) async throws {
         let cluster = try TestCluster()

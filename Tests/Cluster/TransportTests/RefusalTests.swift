@@ -32,6 +32,28 @@ import Units
         await server.stop()
     }
 
+    @Test(arguments: [false, true]) func aRevokedServerCannotStopALeader(isRevoked: Bool) async throws {
+        let cluster = try TestCluster()
+        let security = try TransportSecurity(
+            cluster.credentials(.server, "server-1", 1), refusal: { _ in NodeRefusal(.outlived, "it was removed") })
+        let listener = try await PeerListener.start(
+            address: "127.0.0.1", port: 0, security: security, local: LocalPeer(featureLevel: 3), handler: Recorder(),
+            group: group, settings: patient, logger: silent)
+        let own = try TransportSecurity(
+            cluster.credentials(.server, "server-2", 2),
+            refusal: { _ in isRevoked ? NodeRefusal(.shutOut, "it was shut out") : nil })
+        let pool = try PeerPool(security: own, local: LocalPeer(featureLevel: 3), group: group, logger: silent)
+        var code: RefusalCode?
+        do throws(TransportError) {
+            _ = try await pool.connection(to: "127.0.0.1:\(listener.port)").call(PeerRequest(), timeout: .seconds(30))
+        } catch {
+            if case .refused(_, _, let given) = error { code = given }
+        }
+        #expect(code != nil && (code == .outlived) == !isRevoked)
+        pool.shutdown()
+        await listener.shutdown()
+    }
+
     @Test func theCodeCountsWhateverTheTextSays() async throws {
         let cluster = try TestCluster()
         let security = try TransportSecurity(

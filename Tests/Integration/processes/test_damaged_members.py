@@ -1,4 +1,4 @@
-# takes: 110 s
+# takes: 140 s
 """Servers that are no members any more start again, and could be a quorum."""
 
 import shutil
@@ -61,6 +61,27 @@ def test_images_of_removed_servers_take_no_real_one_and_stop(cluster):
     (halted,) = eventually(lambda: [server for server in old if server.logged(OUTLIVED)])
     assert OUTLIVED in doctor.finds(halted, "node-refused", halted, only=True)["Summary"]
     eventually(lambda: cluster.agent().get("/v1/kv/side?raw") == 2)
+
+
+def test_replaced_machines_take_no_real_server_and_stop(cluster):
+    real, *old = cluster.servers
+    for server in old:
+        server.kill()
+        heir = cluster.add("server")
+        heir.config["node_name"] = server.name
+        heir.start()
+        eventually(
+            lambda: real.get("/v1/operator/raft/configuration")["Servers"],
+            lambda rows, server=server: len(rows) == 3 and all(server.host + ":" not in row["Address"] for row in rows),
+        )
+    eventually(lambda: real.put("/v1/kv/side", 2))
+    # The leader revokes a replaced server within a second.
+    time.sleep(3)
+    for server in old:
+        server.start(wait=False)
+    eventually(lambda: all(server.logged("was removed from the cluster") for server in old))
+    stays(lambda: real.get("/v1/kv/side?raw&stale") == 2 and not real.logged("the leader lacks writes"), seconds=8)
+    assert cluster.agent().get("/v1/kv/side?raw") == 2
 
 
 def test_servers_that_have_left_found_no_cluster(cluster):

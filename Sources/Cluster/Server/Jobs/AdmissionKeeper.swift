@@ -8,7 +8,7 @@ import Registry
 import Transport
 import Units
 
-/// The leader removes servers that are shut out, and old records of joins. It works only after the records have changed.
+/// The leader removes servers that are shut out, revokes replaced ones, and removes old records of joins.
 struct AdmissionKeeper<Ports: MemberPorts>: RepeatedJob {
     let server: Ports
     let warnings: LogThrottle = LogThrottle()
@@ -16,10 +16,13 @@ struct AdmissionKeeper<Ports: MemberPorts>: RepeatedJob {
     var obeyed: UInt64?
     var counted: UInt64?
     var seconds: Int = 0
+    var replaced = ReplacedServers()
 
     mutating func work() async throws {
         self.seconds += 1
+        self.replaced.note(self.server.currentConfiguration) { [server] in server.hasRevoked($0.id) }
         guard self.server.isLeader, let view = self.server.currentView else { return }
+        if let old = self.replaced.waiting.first { await self.server.revoke(old, by: "leader") }
         let (shutOuts, joins): (UInt64, UInt64) = view.reading { registry in
             (
                 registry.documentIndex(ShutOut.kind),

@@ -69,8 +69,11 @@ struct ConflictHealer<Ports: MemberPorts>: RepeatedJob {
         let found: NodeID? = voters.first { voter in
             let following: Int = voters.count { $0.leader == voter.leader }
             // The leader may run on the machine of a voter. With it, the others need a majority.
-            let name: String? = voter.members.first { $0.id == voter.leader }?.name
-            let needed: Int = configuration.voters.count - (configuration.voters.contains { $0.name == name } ? 1 : 0)
+            let hasItsPlace: Bool = voter.members.contains { leader in
+                leader.id == voter.leader
+                    && configuration.voters.contains { $0.name == leader.name && $0.address == leader.address }
+            }
+            let needed: Int = configuration.voters.count - (hasItsPlace ? 1 : 0)
             return self.server.hasRevoked(NodeID(voter.leader)) && 2 * following >= needed
         }.map { NodeID($0.leader) }
         self.pardon(exchange(&self.sighted, with: found) == found ? found : nil)

@@ -16,8 +16,10 @@ struct ReplacementFinder<Ports: MemberPorts>: RepeatedJob {
             let leader = await self.server.surveyAll().leaderWithQuorum, let twin = self.twin(under: leader)
         else { return }
         // The twin may also be this server's predecessor. Then the others have gone back to before the replacement.
-        let isLater: Bool = self.server.currentView != nil || self.server.hasRevoked(twin)
         let own: PeerRaftStatus = await self.server.statusHere()
+        let isLater: Bool =
+            self.server.currentView != nil || self.server.hasRevoked(twin)
+            || own.configurationIndex > leader.configurationIndex ?? .max
         let entries: ClosedRange<LogIndex> =
             LogIndex(min(own.configurationIndex, own.lastIndex))...LogIndex(own.lastIndex)
         try await self.server.rejoin(losing: self.server.conflict?.entries ?? (isLater ? entries : nil))
