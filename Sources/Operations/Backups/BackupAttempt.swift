@@ -50,8 +50,7 @@ struct BackupAttempt: Sendable {
         let now = SystemClock.wallTime()
         let claimed = try await self.scheduler.change { old in
             guard self.scheduler.wait(self.schedule) == .zero else { return nil }
-            let series = String(UInt32.random(in: 0x1000_0000 ... .max), radix: 16)
-            var record = old ?? BackupRecord(series: series, since: now)
+            var record = old ?? BackupRecord(series: BackupRecord.newSeries(), since: now)
             record.attempt = BackupRecord.Attempt(id: self.id, server: self.scheduler.server, time: now)
             return record
         }
@@ -124,9 +123,16 @@ struct BackupAttempt: Sendable {
         let stored = try await store.backups(of: cluster)
         try await store.removeUnfinished(beginning: BackupName.beginning(cluster: cluster))
         var number = 0
+        var lost: BackupName?
         let record = try await self.update { record in
+            lost = record.keepLostPast(among: stored.map(\.name))
             number = record.nextNumber(among: stored.map(\.name))
             record.unverified = number
+        }
+        if let lost {
+            self.scheduler.logger.warning(
+                "a backup is newer than the cluster knows, and may have writes that a recovery has lost: it is kept",
+                metadata: ["store": "\(self.schedule.place)", "name": "\(lost)"])
         }
         let name = BackupName(
             cluster: cluster, number: number, time: Int(SystemClock.wallTime() / 1_000_000_000),

@@ -103,9 +103,23 @@ public struct BackupRecord: Sendable, Equatable, Codable {
         }
         let others = (restored?.series ?? []).filter { !record.series.contains($0) }
         // The backups so far may be those of empty servers. They must not count as backups of the restored state.
-        let new = others.isEmpty ? [] : [String(UInt32.random(in: 0x1000_0000 ... .max), radix: 16)]
+        let new = others.isEmpty ? [] : [Self.newSeries()]
         record.series = Array((new + others + record.series).prefix(16))
         return record
+    }
+
+    static func newSeries() -> String { String(UInt32.random(in: 0x1000_0000 ... .max), radix: 16) }
+
+    /// After a recovery or a rollback, the store may have later backups than this state knows. They alone have the lost writes. So
+    /// another series begins, and the newest of them stays.
+    /// - Returns: that backup.
+    public mutating func keepLostPast(among stored: [BackupName]) -> BackupName? {
+        let known: Int = self.last.flatMap { BackupName($0.name) }?.number ?? 0
+        guard let newest = stored.filter({ $0.series == self.series[0] && $0.number != self.unverified }).max(),
+            newest.number > known
+        else { return nil }
+        self.series = Array(([Self.newSeries()] + self.series).prefix(16))
+        return newest
     }
 
     /// Takes a new good backup.

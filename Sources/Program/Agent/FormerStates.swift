@@ -66,16 +66,17 @@ struct FormerStates: Sendable {
                 .compactMap { UInt64($0.dropLast(Self.ending.count)) }.sorted()
                 .map { "\(self.folder)/\($0)\(Self.ending)" }
             // An operator may try several backups in a row. Only the state before the first has writes that no backup has.
-            let first: String? = paths.first(where: Self.isFromLastDay)
+            let first: String? = try paths.first(where: Self.isFromLastDay)
             for path in paths.filter({ $0 != newest }).dropLast(Self.kept - 1) where path != first {
                 try files.remove(path)
             }
         }
     }
 
-    private static func isFromLastDay(_ path: String) -> Bool {
+    private static func isFromLastDay(_ path: String) throws -> Bool {
         var facts = stat()
-        return stat(path, &facts) == 0 && facts.st_mtim.tv_sec + 86_400 > Int(SystemClock.wallTime() / 1_000_000_000)
+        guard stat(path, &facts) == 0 else { throw IOError(errnoCode: errno, reason: "stat \(path)") }
+        return facts.st_mtim.tv_sec + 86_400 > Int(SystemClock.wallTime() / 1_000_000_000)
     }
 
     private static func call<Value: Sendable>(_ body: @escaping @Sendable (PosixFileSystem) throws -> Value)

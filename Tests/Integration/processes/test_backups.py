@@ -74,7 +74,7 @@ def test_only_the_oldest_of_its_own_series_are_deleted(folder):
             f"serai-{own}-00000001-20200101T000000Z-00000000.snap",
         ]  # fmt: skip
         # A clock was far ahead for one backup, and a server was killed during another.
-        doomed = [f"serai-{own}-00000002-20990101T000000Z-{series}.snap", f".{first.name}.unverified"]
+        doomed = [f"serai-{own}-00000001-20990101T000000Z-{series}.snap", f".{first.name}.unverified"]
         for name in strangers + doomed:
             shutil.copy(first, store / name)
         reload(cluster, into(store, "1s", retain=2))

@@ -1,4 +1,4 @@
-# takes: 40 s
+# takes: 60 s
 """Scheduled backups go on after a new key of the cluster, and after a recovery."""
 
 from backups import into, last, number, status, wait_for_more
@@ -32,3 +32,21 @@ def test_after_a_new_key_and_a_recovery(folder):
         wait_for_more(survivor, 3)
         assert survivor.pid == pid and status(survivor)["Last"]["Server"] == survivor.name
         assert min(map(number, store.glob("serai-*.snap"))) > before
+
+
+def test_the_last_backup_of_a_lost_past_is_named_and_kept(folder):
+    store = folder / "store"
+    with Cluster(folder, PRODUCTION.sized(3), into(store, "1s", retain=2)) as cluster:
+        survivor, *lost = cluster.servers
+        wait_for_more(survivor, 2)
+        survivor.kill()
+        wait_for_more(lost[0], 3)
+        for server in lost:
+            server.kill()
+        newest = max(store.glob("serai-*.snap"), key=number)
+        said = run(SERAI, "operator", "raft", "recover", "-data-dir", survivor.data, "-allow-data-loss").stdout
+        assert "A scheduled backup may have the lost writes" in said
+        survivor.start()
+        eventually(lambda: last(survivor) > number(newest) + 3, seconds=90)
+        assert newest.exists() and len(survivor.logged("may have writes that a recovery has lost")) == 1
+        assert newest.name in survivor.logged("may have writes that a recovery has lost")[0]

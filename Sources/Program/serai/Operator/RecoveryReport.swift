@@ -109,6 +109,11 @@ struct RecoveryReport: Encodable {
                 "  serai operator raft rejoin -data-dir DATA",
             ]
         }
+        if !self.risks.isEmpty {
+            steps.append(
+                "A scheduled backup may have the lost writes: look into the store. The next backup names it in the log, and keeps it."
+            )
+        }
         steps += [
             "Start new servers until there are three or five. Each needs retry_join and a join token. This makes one:",
             "  " + Self.newToken("server", in: directory),
