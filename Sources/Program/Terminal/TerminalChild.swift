@@ -44,6 +44,8 @@ public struct TerminalChild: Sendable {
     /// Sends a signal to the command and its child processes.
     public func send(_ signal: Int32) { self.process.send(signal) }
 
+    public func undoTerminalStop() { self.process.undoTerminalStop() }
+
     /// Calls `body` when the command has ended. `collect` is still necessary.
     public func whenEnded(_ body: @escaping @Sendable () -> Void) {
         let process = self.process

@@ -3,6 +3,7 @@ import ArgumentParser
 import Glibc
 import MeshCommands
 import MigrationCommands
+import Processes
 import Replica
 import Terminal
 import Units
@@ -42,6 +43,7 @@ public struct Serai: AsyncParsableCommand {
             leave(Output.ending(await NetworkPlugin.run(seraiVersion: SeraiVersion.number)))
         }
         let arguments = Array(CommandLine.arguments.dropFirst())
+        GroupGuard.serve(arguments, grace: LockedChild.grace)
         leave(Output.ending(await invoke(arguments)))
     }
 

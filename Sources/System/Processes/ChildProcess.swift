@@ -42,6 +42,13 @@ public final class ChildProcess: Sendable {
     /// Blocks the thread until the program has ended. `collect` is still necessary.
     public func waitForEnd() { while !self.look(0) {} }
 
+    /// Continues the program if Ctrl-Z has stopped it. Other stops are on purpose.
+    public func undoTerminalStop() {
+        var found: siginfo_t = siginfo_t()
+        guard waitid(P_PID, id_t(self.id), &found, WSTOPPED | WNOHANG) == 0, found.si_signo == SIGCHLD else { return }
+        if found._sifields._sigchld.si_status == SIGTSTP { self.send(SIGCONT) }
+    }
+
     private func look(_ options: CInt) -> Bool {
         var found = siginfo_t()
         // Any error except an interruption means that there is no such child process.

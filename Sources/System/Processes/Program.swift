@@ -12,6 +12,8 @@ public struct Program: Sendable {
         case inherited
         /// A temporary file with these bytes. It is not a pipe, because a program that does not read its input would block a pipe.
         case bytes([UInt8])
+        /// An open file of this process.
+        case file(CInt)
     }
 
     public enum Output: Sendable, Equatable {
@@ -89,7 +91,7 @@ public struct Program: Sendable {
         return file
     }
 
-    private static func makePipe() throws(LaunchFailure) -> (reading: CInt, writing: CInt) {
+    static func makePipe() throws(LaunchFailure) -> (reading: CInt, writing: CInt) {
         var ends: [CInt] = [-1, -1]
         guard pipe(&ends) == 0 else { throw LaunchFailure("pipe: \(LaunchFailure.reason(errno))") }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
@@ -118,6 +120,8 @@ public struct Program: Sendable {
     private func setFiles(_ actions: inout posix_spawn_file_actions_t, input: CInt?, output: CInt?, errors: CInt?) {
         if let input {
             posix_spawn_file_actions_adddup2(&actions, input, 0)
+        } else if case .file(let file) = self.input {
+            posix_spawn_file_actions_adddup2(&actions, file, 0)
         } else if case .nothing = self.input {
             posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
         }

@@ -11,8 +11,8 @@ struct LockCommand: AsyncParsableCommand {
         usage: "\(Invocation.programName) lock [flags] PREFIX COMMAND…",
         discussion: """
             Takes the lock PREFIX/.lock, runs COMMAND, and releases the lock when COMMAND ends. With -n, it takes a \
-            place in the semaphore under PREFIX instead. If the lock is lost, COMMAND and all processes that it started \
-            get SIGTERM, and SIGKILL five seconds later.
+            place in the semaphore under PREFIX instead. If the lock is lost or this process is killed, COMMAND and all \
+            processes that it started get SIGTERM, and SIGKILL five seconds later.
 
             COMMAND gets these environment variables: CONSUL_LOCK_HELD=true; SERAI_LOCK_KEY and SERAI_LOCK_SESSION; \
             SERAI_LOCK_INDEX, the key's LockIndex; SERAI_LOCK_FENCE, a number that is greater for every later holder. \
@@ -154,7 +154,6 @@ final class LockedRun {
     private var hasWaited: Bool = false
     private var tasks: [Task<Void, Never>] = []
 
-    private static let grace = 5
     /// The requests for a free lock get this long, whatever the timeout is.
     private static let requestTime: Duration = .seconds(5)
 
@@ -256,6 +255,7 @@ final class LockedRun {
     /// Waits until the child has ended. Returns whether it failed, and the reason if the lock was lost.
     private func accompany(_ child: TerminalChild) async throws -> (failed: Bool, loss: String?) {
         let events = self.events
+        let ties = LockedChild(child)
         child.whenEnded { events.yield(.childEnded) }
         var loss: String?
         var isEnding = false
@@ -265,6 +265,7 @@ final class LockedRun {
                 // After a loss, processes that the child started must not continue without the lock. Otherwise they may
                 // keep running.
                 if loss != nil { child.send(SIGKILL) }
+                ties.release()
                 let ending = child.collect()
                 if ending != .code(0) { Output.error("Error running handler: \(ending.text)") }
                 self.command.tell(isEnding ? "Child terminated" : "Child terminated, releasing lock")
@@ -282,7 +283,7 @@ final class LockedRun {
                 isEnding = true
             case .due(let signal):
                 if signal == SIGKILL {
-                    self.command.tell("Child did not exit after grace period of \(Self.grace)s")
+                    self.command.tell("Child did not exit after grace period of \(LockedChild.grace)s")
                     self.command.tell("Killing child pid \(child.id)")
                 }
                 child.send(signal)
@@ -305,7 +306,7 @@ final class LockedRun {
             }
         }
         self.spawn {
-            try? await Task.sleep(for: .seconds(Self.grace))
+            try? await Task.sleep(for: .seconds(LockedChild.grace))
             events.yield(.due(SIGKILL))
         }
     }
