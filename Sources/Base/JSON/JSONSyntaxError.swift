@@ -39,7 +39,7 @@ public struct JSONError: Error, Sendable, Equatable {
 
 extension JSONError {
     /// For example `invalid character 'b' looking for beginning of value`.
-    init(_ error: JSONSyntaxError) {
+    public init(_ error: JSONSyntaxError) {
         let place: String
         switch error.place {
         case .tooDeep:

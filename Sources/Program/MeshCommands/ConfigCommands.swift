@@ -77,7 +77,7 @@ struct ConfigWrite: AsyncParsableCommand {
         guard answer.text == "true" else {
             throw CommandFailure("Config entry not updated: \(name.text)")
         }
-        Output.line("Config entry written: \(name.text)")
+        self.api.showDone("Config entry written: \(name.text)")
         for problem in (try? ConfigEntry(reading: entry))?.settingsWithoutEffect ?? [] {
             Output.error("Warning: \(name.text): \(problem)")
         }
@@ -144,6 +144,6 @@ struct ConfigDelete: AsyncParsableCommand {
         if self.cas, answer.text != "true" {
             throw CommandFailure("Config entry not deleted: \(entry.text)")
         }
-        Output.line("Config entry deleted: \(entry.text)")
+        self.api.showDone("Config entry deleted: \(entry.text)")
     }
 }

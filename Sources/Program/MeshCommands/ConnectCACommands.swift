@@ -54,7 +54,7 @@ struct ConnectCASet: AsyncParsableCommand {
         _ = try await self.api.client().demand(
             .PUT, "/v1/connect/ca/configuration", body: try JSONText.body(fields),
             failing: "Error setting CA configuration")
-        Output.line("Configuration updated!")
+        self.api.showDone("Configuration updated!")
     }
 }
 

@@ -116,8 +116,9 @@ struct IntentionCreate: AsyncParsableCommand {
             } catch let failure as APIClientError where failure.refusal?.cause == .duplicateIntention {
                 throw CommandFailure("\(failure)\nAdd -replace to replace this intention.")
             }
-            Output.line("Created: \(intention.text)")
+            self.api.showStep("Created: \(intention.text)")
         }
+        self.api.showAllDone()
     }
 
     private func read(_ path: String) throws -> Data {
@@ -174,7 +175,7 @@ struct IntentionDelete: AsyncParsableCommand {
             _ = try await client.demand(
                 .DELETE, IntentionPath.exact, query: IntentionPath.query(self.arguments), failing: failing)
         }
-        Output.line("Intention deleted.")
+        self.api.showDone("Intention deleted.")
     }
 }
 
@@ -251,8 +252,9 @@ struct IntentionCheck: AsyncParsableCommand {
         } catch {
             throw CommandFailure("\(error)", code: 2)
         }
-        Output.line(answer.Allowed ? "Allowed" : "Denied")
-        if let reason = answer.Reason { Output.line(reason) }
+        if self.api.format == .json { Output.line(try JSONText.of(answer)) }
+        self.api.showStep(answer.Allowed ? "Allowed" : "Denied")
+        if let reason = answer.Reason { self.api.showStep(reason) }
         if !answer.Allowed { throw CommandFailure("", code: 1) }
     }
 

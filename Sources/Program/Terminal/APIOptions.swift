@@ -144,3 +144,12 @@ public struct APIOptions: ParsableArguments, Sendable {
         }
     }
 }
+
+extension APIOptions {
+    /// Reports a change that has no other result. As JSON, it is `true`.
+    public func showDone(_ text: String) { Output.line(self.format == .json ? "true" : text) }
+
+    /// Reports one of several changes. As JSON, only `showAllDone` prints.
+    public func showStep(_ text: String) { if self.format != .json { Output.line(text) } }
+    public func showAllDone() { if self.format == .json { Output.line("true") } }
+}

@@ -81,5 +81,6 @@ struct LogoutCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try AccessClient(self.api)
         _ = try await client.ask(.POST, "/v1/acl/logout", failing: "Error destroying token")
+        self.api.showAllDone()
     }
 }

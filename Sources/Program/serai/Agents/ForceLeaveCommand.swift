@@ -32,7 +32,7 @@ struct ForceLeaveCommand: AsyncParsableCommand {
                     + "\nWithout a leader, no node can be removed. serai operator raft list-peers shows which servers "
                     + "can't be reached, and what to do.")
         }
-        Output.line(
+        self.api.showDone(
             ForcedLeave.report(
                 name, wasServer: before != nil, stillServer: await self.server(name, client)?.ID,
                 isInCatalog: await self.isInCatalog(name, client)))

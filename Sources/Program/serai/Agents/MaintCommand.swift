@@ -30,7 +30,7 @@ struct MaintCommand: AsyncParsableCommand {
         _ = try await client.demand(
             .PUT, path, query: query, failing: "Error \(self.enable ? "enabling" : "disabling") \(what) maintenance")
         let state = self.enable ? "is now enabled" : "is now disabled"
-        Output.line(
+        self.api.showDone(
             self.service.map { "Service maintenance \(state) for \"\($0)\"" } ?? "Node maintenance \(state)")
     }
 

@@ -100,8 +100,9 @@ struct ServicesRegister: AsyncParsableCommand {
             _ = try await client.demand(
                 .PUT, "/v1/agent/service/register", body: Array(definition.json.utf8),
                 failing: "Error registering service \"\(name)\"")
-            Output.line("Registered service: \(name)")
+            self.api.showStep("Registered service: \(name)")
         }
+        self.api.showAllDone()
     }
 
     private func fromFlags() throws -> HCLValue? {
@@ -189,8 +190,9 @@ struct ServicesDeregister: AsyncParsableCommand {
             _ = try await client.demand(
                 .PUT, "/v1/agent/service/deregister/" + PercentEncoding.of(id),
                 failing: "Error deregistering service \"\(id)\"")
-            Output.line("Deregistered service: \(id)")
+            self.api.showStep("Deregistered service: \(id)")
         }
+        self.api.showAllDone()
     }
 }
 

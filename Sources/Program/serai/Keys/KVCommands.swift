@@ -154,7 +154,7 @@ struct KVPut: AsyncParsableCommand {
         if self.release { query.append(("release", self.session)) }
         let answer = try await self.api.client().demand(
             .PUT, KVPath.of(key), query: query, body: try self.body(), failing: "Error! Failed writing data")
-        if answer.text == "true" { return Output.line(self.success(key)) }
+        if answer.text == "true" { return self.api.showDone(self.success(key)) }
         if self.cas { throw CommandFailure("Error! Did not write to \(key): CAS failed") }
         if self.acquire { throw CommandFailure("Error! Lock is already held on: \(key)") }
         throw CommandFailure("Error! Did not release lock")
@@ -202,7 +202,7 @@ struct KVDelete: AsyncParsableCommand {
         guard answer.text == "true" else {
             throw CommandFailure("Error! Did not delete key \(key): CAS failed")
         }
-        Output.line(self.recurse ? "Success! Deleted keys with prefix: \(key)" : "Success! Deleted key: \(key)")
+        self.api.showDone(self.recurse ? "Success! Deleted keys with prefix: \(key)" : "Success! Deleted key: \(key)")
     }
 }
 
@@ -234,49 +234,20 @@ struct KVImport: AsyncParsableCommand {
     @Option(name: .customLong("prefix"), help: "Put this before every key.") var prefix = ""
     @Argument(help: .init("JSON, @file, or - for standard input.", valueName: "data")) var arguments: [String] = []
 
-    private struct Item: Decodable {
-        var key: String
-        var flags: UInt64?
-        var value: String?
-    }
-
-    private struct LoweredKey: CodingKey {
-        var stringValue: String
-        var intValue: Int? { nil }
-        init(stringValue: String) { self.stringValue = stringValue.lowercased() }
-        init?(intValue: Int) { return nil }
-    }
-
-    /// Ignores the case of field names, so that the API's response to `?recurse` can be imported too.
-    private static var decoder: JSONDecoder {
-        let decoder = JSONDecoder()
-        decoder.keyDecodingStrategy = .custom { path in LoweredKey(stringValue: path.last?.stringValue ?? "") }
-        return decoder
-    }
-
     func run() async throws {
         let argument = try KVPath.one(self.arguments, what: "DATA", emptyAllowed: false)
-        let items: [Item]
-        do {
-            items = try Self.decoder.decode([Item].self, from: Data(try KVPath.data(argument, isText: true)))
-        } catch is DecodingError {
-            throw CommandFailure(
-                "Cannot unmarshal data: it must be the output of kv export, a JSON list of {\"key\", \"flags\", \"value\"}"
-            )
-        }
+        let items: [ExportedKey] = try ExportedKey.all(in: try KVPath.data(argument, isText: true))
         let client = try self.api.client()
         for item in items {
             let key = self.prefix.isEmpty ? item.key : self.prefix + (self.prefix.hasSuffix("/") ? "" : "/") + item.key
-            guard let value = try? Base64.decodeLeniently(item.value ?? "") else {
-                throw CommandFailure("Error base 64 decoding value for key \(key)")
-            }
             try await Self.waitingForRoom {
                 try await client.send(
                     .PUT, KVPath.of(self.prefix.isEmpty ? "/" + key : key),
-                    query: [("flags", "\(item.flags ?? 0)"), ("exact", nil)], body: value)
+                    query: [("flags", "\(item.flags)"), ("exact", nil)], body: item.value)
             }.demandSuccess(failing: "Error! Failed writing data for key \(key)")
-            Output.line("Imported: \(key)")
+            self.api.showStep("Imported: \(key)")
         }
+        self.api.showAllDone()
     }
 
     /// Repeats a request for up to a minute while a limit refuses it. Otherwise no large import could pass a rate limit.

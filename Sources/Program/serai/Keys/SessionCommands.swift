@@ -66,7 +66,7 @@ struct SessionRenew: AsyncParsableCommand {
         _ = try await self.api.client().demand(
             .PUT, "/v1/session/renew/" + PercentEncoding.of(self.id),
             failing: "Error renewing session")
-        Output.line("Renewed session: \(self.id)")
+        self.api.showDone("Renewed session: \(self.id)")
     }
 }
 
@@ -79,6 +79,6 @@ struct SessionDestroy: AsyncParsableCommand {
         _ = try await self.api.client().demand(
             .PUT, "/v1/session/destroy/" + PercentEncoding.of(self.id),
             failing: "Error destroying session")
-        Output.line("Destroyed session: \(self.id)")
+        self.api.showDone("Destroyed session: \(self.id)")
     }
 }

@@ -83,7 +83,7 @@ struct AutopilotSet: AsyncParsableCommand {
         guard answer.text == "true" else {
             throw CommandFailure("Configuration could not be atomically updated, please try again")
         }
-        Output.line("Configuration updated!")
+        self.api.showDone("Configuration updated!")
     }
 
     private func change(_ settings: inout AutopilotConfiguration) throws {

@@ -29,7 +29,7 @@ struct LeaveCommand: AsyncParsableCommand {
 
     func run() async throws {
         _ = try await self.api.client().demand(.PUT, "/v1/agent/leave", failing: "Error leaving")
-        Output.line("Graceful leave complete")
+        self.api.showDone("Graceful leave complete")
     }
 }
 
@@ -60,7 +60,7 @@ struct JoinCommand: AsyncParsableCommand {
             }
         }
         if joined == 0 { throw CommandFailure("Failed to join any nodes.") }
-        Output.line("Successfully joined cluster by contacting \(joined) nodes.")
+        self.api.showDone("Successfully joined cluster by contacting \(joined) nodes.")
     }
 }
 
@@ -70,7 +70,10 @@ struct ReloadCommand: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
     func run() async throws {
-        _ = try await self.api.client().demand(.PUT, "/v1/agent/reload", failing: "Error reloading")
+        let reply: AgentReply = try await self.api.client().demand(.PUT, "/v1/agent/reload", failing: "Error reloading")
+        let keys: [String] = reply.headers["x-serai-needs-restart"]?.split(separator: ", ").map(String.init) ?? []
+        if self.api.format == .json { return Output.line(try JSONText.of(["NeedsRestart": keys])) }
         Output.line("Configuration reload triggered")
+        for key in keys { Output.error("Warning: \(key) was changed: restart the agent to apply this") }
     }
 }

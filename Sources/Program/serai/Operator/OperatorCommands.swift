@@ -70,7 +70,7 @@ struct RaftRemovePeer: AsyncParsableCommand {
         }
         _ = try await self.api.client().demand(
             .DELETE, "/v1/operator/raft/peer", query: [(key, value)], failing: "Error removing peer")
-        Output.line("Removed peer with \(key) \"\(value)\"")
+        self.api.showDone("Removed peer with \(key) \"\(value)\"")
     }
 }
 
@@ -85,6 +85,6 @@ struct RaftTransferLeader: AsyncParsableCommand {
         _ = try await self.api.client().demand(
             .PUT, "/v1/operator/raft/transfer-leader", query: self.id.map { [("id", $0)] } ?? [],
             failing: "Error transferring leadership")
-        Output.line("Success")
+        self.api.showDone("Success")
     }
 }

@@ -89,6 +89,7 @@ struct SnapshotSave: AsyncParsableCommand {
         let response = try await client.stream("/v1/snapshot", timeout: .minutes(10), failing: "Error saving snapshot")
         let index = response.headers.first(name: "X-Consul-Index") ?? "unknown"
         try await self.write(response, to: path)
+        if self.api.format == .json { return Output.line(try JSONText.of(["File": path, "Index": index])) }
         Output.line("Saved and verified snapshot to index \(index)")
     }
 
