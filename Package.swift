@@ -369,7 +369,7 @@ let modules: [Module] = [
         path: "FrontEnds/DNSServer",
         imports: [
             "Units", "Protocol", "DNSCodec", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Threads",
-            "ClusterAPI", "Audit", "Authentication", "Sockets", "APIModel", "Fairness",
+            "ClusterAPI", "Audit", "Authentication", "Sockets", "APIModel", "Fairness", "JSON",
         ],
         products: [nioCore, nioPosix, logging], testImports: ["APIModel", "Compatibility", "Certificates"]),
     // A program of its own, beside the agent.

@@ -347,7 +347,7 @@ public final class FakeCluster: FakeServer, FakeForwarder {
     }
 
     public func forward(
-        dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String
+        dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String, settings: [UInt8]
     ) async throws(ClusterError) -> [UInt8] {
         throw .notAServer
     }

@@ -149,13 +149,14 @@ extension AgentLink: NodeAPI, RequestForwarder {
     }
 
     public func forward(
-        dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String
+        dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String, settings: [UInt8]
     ) async throws(ClusterError) -> [UInt8] {
         var call = PeerRequest()
         call.token = token
         call.dns.packet = .init(packet)
         call.dns.tcp = overTCP
         call.dns.client = .init(client)
+        call.dns.settings = .init(settings)
         // Resolvers give up after a few seconds, so a later answer would be useless.
         let response = try await self.exchange(call, timeout: .seconds(4), mayRepeat: true)
         guard case .dns(let answer) = response.kind else {
@@ -242,6 +243,8 @@ extension AgentLink: NodeAPI, RequestForwarder {
         min(1 + self.state.withLock { $0.core.spreadTime }.rawValue / 2_000_000_000, 5)
     }
     public var isInCatalog: Bool { self.state.withLock { $0.core.isInCatalog } }
+    /// True once a server has had this node as failed when this process asked for a lease.
+    public var hasFailed: Bool { self.state.withLock { $0.hasFailed } }
 
     public func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
         do throws(ClusterError) {

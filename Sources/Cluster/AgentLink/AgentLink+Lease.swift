@@ -112,6 +112,7 @@ extension AgentLink {
             let time: Nanoseconds = self.state.withLock { $0.core.answerTime }
             var response: PeerResponse = try await connections.pool.callNotingLoad(request, to: address, timeout: time)
             if !response.ack.moveTo.isEmpty, self.state.withLock({ $0.singleAttempts > 0 }) { response.ack.moveTo = "" }
+            if response.ack.hasFailed_p { self.state.withLock { $0.hasFailed = true } }
             let servers: [String] = Array(response.ack.servers.prefix(32))
             if response.error.isEmpty, !servers.isEmpty, self.state.withLock({ $0.heardServers != servers }) {
                 self.learn(servers)

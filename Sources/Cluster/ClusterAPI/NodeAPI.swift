@@ -124,8 +124,9 @@ public protocol RequestForwarder: AnyObject, Sendable {
     /// - Parameters:
     ///   - client: the client's address in 4 or 16 bytes. Empty when unknown.
     ///   - token: decides what the answer may contain. "" for none.
+    ///   - settings: this node's settings for DNS. Empty if the server shall use its own.
     func forward(
-        dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String
+        dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String, settings: [UInt8]
     ) async throws(ClusterError) -> [UInt8]
 }
 

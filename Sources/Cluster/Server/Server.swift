@@ -65,6 +65,7 @@ public final class Server: Sendable {
     /// The newest generation in the data directory when it was opened.
     let newestGenerationAtStart: Generation?
     let formerMembersAtStart: [NodeID]
+    public let lastIndexAtStart: LogIndex
 
     struct Life {
         /// Set while the log is empty and no cluster has been founded.
@@ -123,6 +124,7 @@ public final class Server: Sendable {
         self.joinAddresses = Mutex(settings.join)
         self.joinTerms = files.terms
         self.formerMembersAtStart = files.log.recovery.restored.formerMembers
+        self.lastIndexAtStart = files.log.recovery.restored.lastIndex
         self.newestGenerationAtStart = files.generations.newest
         self.life = Mutex(Life(log: files.log))
         self.requests = RequestTracker(client: .random(in: 1 ... .max))

@@ -34,7 +34,11 @@ struct AgentCheckHandlers {
     }
 
     func register(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        var definition = try request.decode { json throws(JSONError) in try DefinitionDecoder.check(json) }
+        var definition = try request.decode { json throws(JSONError) in
+            let definition: CheckDefinition = try DefinitionDecoder.check(json)
+            try DroppedChecks.refuse(inCheck: json)
+            return definition
+        }
         if definition.name.isEmpty { throw APIError(400, "Missing check name") }
         if !definition.hasValidStatus { throw APIError(400, "Bad check status") }
         if let problem = definition.validate() { throw APIError(400, "Invalid check: \(problem)") }

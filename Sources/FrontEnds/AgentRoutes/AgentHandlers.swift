@@ -188,11 +188,11 @@ struct AgentHandlers {
 
     func reload(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         do throws(LocalAgentError) {
-            try await self.agent.reload()
+            let keys: [String] = try await self.agent.reload()
+            return keys.isEmpty ? .empty : APIResponse.empty.with("X-Serai-Needs-Restart", keys.joined(separator: ", "))
         } catch {
             throw APIError(error)
         }
-        return .empty
     }
 
     func nodeMaintenance(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

@@ -74,7 +74,11 @@ struct AgentServiceHandlers {
     }
 
     func register(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        var definition = try request.decode { json throws(JSONError) in try DefinitionDecoder.service(json) }
+        var definition = try request.decode { json throws(JSONError) in
+            let definition: ServiceDefinition = try DefinitionDecoder.service(json)
+            try DroppedChecks.refuse(inService: json)
+            return definition
+        }
         if let problem = definition.validate() { throw APIError(400, problem) }
         if !request.isUnasked, definition.token.isEmpty { definition.token = request.token }
         let replace = ["", "true"].contains(request.query.first("replace-existing-checks") ?? "no")

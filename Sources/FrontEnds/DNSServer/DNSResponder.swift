@@ -87,6 +87,28 @@ public struct DNSResponder: Sendable {
             marksChoice: !draft.isChoice || self.settings.marksLimitedAnswers)
     }
 
+    /// Nil unless a server's response names hosts outside our domains, without their addresses.
+    func draft(completing packet: [UInt8], to query: DNSMessage, overTCP: Bool) -> DNSDraft? {
+        guard query.questions[0].type != .cname, var response = try? DNSMessage(decoding: packet) else { return nil }
+        func unresolved(_ records: [DNSRecord]) -> [DNSName] {
+            var known: Set<DNSName> = Set((response.answers + response.additional).map(\.name))
+            let names: [DNSName] = records.compactMap { record in
+                if case .srv(let location) = record.data { return location.target }
+                if case .cname(let target) = record.data { return target }
+                return nil
+            }
+            let foreign: [DNSName] = names.filter { self.settings.zone(of: $0) == nil && known.insert($0).inserted }
+            return Array(foreign.prefix(ResponderWork.maximumExternalNames))
+        }
+        let aliases: [DNSName] = unresolved(response.answers.filter { $0.data.type == .cname })
+        let hosts: [DNSName] = unresolved(response.answers.filter { $0.data.type == .srv } + response.additional)
+        if aliases.isEmpty, hosts.isEmpty { return nil }
+        response.recursionAvailable = true
+        return DNSDraft(
+            query: query, response: response, overTCP: overTCP, isChoice: !hosts.isEmpty, isForeign: false,
+            hasFollowed: false, unaddressed: nil, aliases: aliases, hosts: hosts)
+    }
+
     /// Nil if the packet is not a question that could be forwarded.
     func question(in packet: [UInt8]) -> DNSMessage? {
         if case .question(let query) = self.read(packet) { query } else { nil }

@@ -3,44 +3,74 @@ import ClusterAPI
 import DNSCodec
 import Logging
 import Registry
+import Synchronization
 import Units
 
 extension DNSServer {
+    /// One packet on its way to a response.
+    private struct Job: Sendable {
+        let packet: [UInt8]
+        let overTCP: Bool
+        let rules: DNSRules
+        var asker: DNSAsker
+
+        var responder: DNSResponder { self.rules.responder }
+        var failure: [UInt8] { self.responder.failure(packet: self.packet, overTCP: self.overTCP) }
+    }
+
     /// Answers one packet. Returns empty bytes if it must not be answered. A server also uses this for packets that its
     /// agents forward.
     /// - Parameters:
     ///   - client: the client's address, 4 or 16 bytes. Empty if it is unknown.
     ///   - agent: the node that received the question. Nil means this one.
     ///   - token: that node's token for questions. Nil means this node's.
+    ///   - settings: that node's encoded settings. Empty means this node's.
     public func answer(
-        packet: [UInt8], overTCP: Bool, client: [UInt8] = [], from agent: String? = nil, token: String? = nil
+        packet: [UInt8], overTCP: Bool, client: [UInt8] = [], from agent: String? = nil, token: String? = nil,
+        settings: [UInt8] = []
     ) async -> [UInt8] {
         let began = SystemClock.now()
         defer { self.times.add(since: began, until: SystemClock.now()) }
+        var job = Job(
+            packet: packet, overTCP: overTCP, rules: self.rules(for: settings),
+            asker: DNSAsker(agent: agent ?? self.cluster.identity.nodeName, address: client))
         do {
-            var asker = DNSAsker(agent: agent ?? self.cluster.identity.nodeName, address: client)
-            asker.token = token.map { self.callers.forwarded($0) } ?? self.token()
+            job.asker.token = token.map { self.callers.forwarded($0) } ?? self.token()
             // These need no caller. An agent may need its recursors to find its first server.
-            if self.recursors != nil, case .elsewhere(let forwarder) = self.cluster.answerer,
-                let query = self.responder.question(in: packet),
-                self.responder.settings.zone(of: query.questions[0].name) == nil
+            if job.rules.recursors != nil, case .elsewhere(let forwarder) = self.cluster.answerer,
+                let query = job.responder.question(in: packet),
+                job.responder.settings.zone(of: query.questions[0].name) == nil
             {
-                return try await self.answer(foreign: query, packet, overTCP: overTCP, asker, through: forwarder)
+                return try await self.answer(foreign: query, job, through: forwarder)
             }
-            asker.callers = self.callers
-            asker.caller = try await self.caller(asker.token)
-            if self.audit != nil, !asker.caller.seesCatalog { asker.hidden = HiddenRows() }
+            job.asker.callers = self.callers
+            job.asker.caller = try await self.caller(job.asker.token)
+            if self.audit != nil, !job.asker.caller.seesCatalog { job.asker.hidden = HiddenRows() }
             let answer =
                 switch self.cluster.answerer {
-                case .here(let server): try await self.answer(packet, overTCP: overTCP, asker, by: server)
-                case .elsewhere(let forwarder):
-                    try await self.answerFromView(packet, overTCP: overTCP, asker, or: forwarder)
+                case .here(let server): try await self.answer(job, by: server)
+                case .elsewhere(let forwarder): try await self.answerFromView(job, or: forwarder)
                 }
-            if asker.hidden?.areSome ?? false { self.auditRefusal(packet, answer, asker, from: agent) }
+            if job.asker.hidden?.areSome ?? false {
+                self.auditRefusal(job.responder.question(in: packet), answer, job.asker, from: agent)
+            }
             return answer
         } catch {
             self.logger.debug("a DNS question could not be answered", metadata: ["error": "\(error)"])
-            return self.responder.failure(packet: packet, overTCP: overTCP)
+            return job.failure
+        }
+    }
+
+    private func rules(for settings: [UInt8]) -> DNSRules {
+        if let rules = self.known.withLock({ $0.rules(for: settings) }) { return rules }
+        let own: DNSRules = self.known.withLock { $0.own }
+        do {
+            let rules = try DNSRules(ofAgent: settings, at: own)
+            self.known.withLock { $0.keep(rules, madeAt: own) }
+            return rules
+        } catch {
+            self.logger.debug("the DNS settings of an agent can't be read", metadata: ["error": "\(error)"])
+            return own
         }
     }
 
@@ -54,134 +84,122 @@ extension DNSServer {
         }
     }
 
-    /// A server answers from its own state.
-    private func answer(
-        _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker, by server: any ServerAPI
-    ) async throws(ClusterError) -> [UInt8] {
-        var asker = asker
-        asker.server = server
-        var beginning = self.begin(packet, overTCP: overTCP, asker, try await self.view(of: server))
+    private func begin(_ job: Job, _ view: ReadView) -> DNSResponder.PartialAnswer {
+        job.responder.begin(
+            packet: job.packet, overTCP: job.overTCP, view: view, asker: job.asker, seed: self.seed(),
+            wallTime: self.wallTime())
+    }
+
+    // MARK: - At a server
+
+    private func answer(_ job: Job, by server: any ServerAPI) async throws(ClusterError) -> [UInt8] {
+        var job: Job = job
+        (job.asker.server, job.asker.hasWholeState) = (server, true)
+        var beginning = self.begin(job, try await self.view(of: server, by: job.rules))
         if case .draft(let draft) = beginning, let service = draft.unaddressed {
             try await self.assignVirtualAddress(to: service, at: server)
-            let view = try await server.view(.default, timeout: self.listener.viewTimeout)
-            beginning = self.begin(packet, overTCP: overTCP, asker, view)
+            beginning = self.begin(job, try await server.view(.default, timeout: self.listener.viewTimeout))
         }
         switch beginning {
         case .answer(let bytes): return bytes
         case .draft(let draft):
-            guard let recursors = self.recursors else { return self.responder.finish(draft) }
-            if draft.isForeign { return await self.recurse(draft.query, overTCP: overTCP, packet: packet) }
-            return self.responder.finish(await self.complete(draft, recursors))
+            guard job.rules.recursors != nil else { return job.responder.finish(draft) }
+            return draft.isForeign ? await self.recurse(draft.query, job) : await self.complete(draft, job)
         }
     }
 
-    private func begin(
-        _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker, _ view: ReadView
-    ) -> DNSResponder.PartialAnswer {
-        var asker: DNSAsker = asker
-        asker.hasWholeState = true
-        return self.responder.begin(
-            packet: packet, overTCP: overTCP, view: view, asker: asker, seed: self.seed(), wallTime: self.wallTime())
-    }
-
-    private func view(of server: any ServerAPI) async throws(ClusterError) -> ReadView {
-        if self.listener.allowsStale {
+    private func view(of server: any ServerAPI, by rules: DNSRules) async throws(ClusterError) -> ReadView {
+        if rules.allowsStale {
             let view = try await server.view(.stale, timeout: self.listener.viewTimeout)
-            if view.lastContact <= self.listener.maximumStaleness { return view }
+            if view.lastContact <= rules.maximumStaleness { return view }
         }
         return try await server.view(.default, timeout: self.listener.viewTimeout)
     }
 
+    // MARK: - At a client agent
+
     /// A client agent asks its recursors about names outside our domains. For a reverse lookup, it asks the server first.
-    private func answer(
-        foreign query: DNSMessage, _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker,
-        through forwarder: any RequestForwarder
-    ) async throws(ClusterError) -> [UInt8] {
-        if ReverseName(query.questions[0].name) != nil {
-            let answer = try await forwarder.forward(
-                dns: packet, overTCP: overTCP, client: asker.address, token: asker.token)
-            if let header = DNSMessage.header(of: answer), header.responseCode == .noError,
-                (try? DNSMessage(decoding: answer))?.answers.isEmpty == false
-            {
-                return answer
-            }
+    private func answer(foreign query: DNSMessage, _ job: Job, through forwarder: any RequestForwarder)
+        async throws(ClusterError) -> [UInt8]
+    {
+        if case .address? = ReverseName(query.questions[0].name) {
+            let answer = try await self.forward(job, through: forwarder)
+            if DNSMessage.header(of: answer)?.responseCode == .noError { return answer }
         }
-        return await self.recurse(query, overTCP: overTCP, packet: packet)
+        return await self.recurse(query, job)
+    }
+
+    /// The server answers by this node's settings, and this node's recursors add the addresses of other hosts.
+    private func forward(_ job: Job, through forwarder: any RequestForwarder) async throws(ClusterError) -> [UInt8] {
+        let query: DNSMessage? = job.responder.question(in: job.packet)
+        // A name outside this node's domains may be in one of the server's.
+        let isOurs: Bool =
+            query?.questions.contains { job.responder.settings.zone(of: $0.name) != nil || ReverseName($0.name) != nil }
+            == true
+        let answer: [UInt8] = try await forwarder.forward(
+            dns: job.packet, overTCP: job.overTCP, client: job.asker.address, token: job.asker.token,
+            settings: isOurs ? job.rules.encoded : [])
+        guard job.rules.recursors != nil, let query,
+            let draft = job.responder.draft(completing: answer, to: query, overTCP: job.overTCP)
+        else { return answer }
+        return await self.complete(draft, job)
     }
 
     /// Answers from a view if possible. The server answers questions that need several views or a newer one. If no
     /// server can be reached, the view's answer is better than none.
-    private func answerFromView(
-        _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker, or forwarder: any RequestForwarder
-    ) async throws(ClusterError) -> [UInt8] {
-        guard self.listener.allowsStale, let topic = self.responder.topic(of: packet) else {
-            return try await forwarder.forward(
-                dns: packet, overTCP: overTCP, client: asker.address, token: asker.token)
+    private func answerFromView(_ job: Job, or forwarder: any RequestForwarder) async throws(ClusterError) -> [UInt8] {
+        guard job.rules.allowsStale, let topic = job.responder.topic(of: job.packet) else {
+            return try await self.forward(job, through: forwarder)
         }
-        guard self.cluster.offersView(of: topic, to: asker.caller),
+        guard self.cluster.offersView(of: topic, to: job.asker.caller),
             var view = try? await self.cluster.view(of: topic, timeout: self.listener.viewTimeout).view
-        else {
-            return try await self.answerWithoutView(of: topic, packet, overTCP: overTCP, asker, through: forwarder)
-        }
-        if view.lastContact > self.listener.maximumStaleness {
-            return try await forwarder.forward(
-                dns: packet, overTCP: overTCP, client: asker.address, token: asker.token)
-        }
+        else { return try await self.answerWithoutView(of: topic, job, through: forwarder) }
+        if view.lastContact > job.rules.maximumStaleness { return try await self.forward(job, through: forwarder) }
         if !view.knownLeader, let rows = await self.ownRows(topic, view.registry) {
             view = ReadView(registry: rows, lastContact: view.lastContact, knownLeader: false)
         }
-        let beginning = self.responder.begin(
-            packet: packet, overTCP: overTCP, view: view, asker: asker,
-            seed: self.seed(), wallTime: self.wallTime())
-        guard case .draft(let draft) = beginning else {
-            return try await forwarder.forward(
-                dns: packet, overTCP: overTCP, client: asker.address, token: asker.token)
+        guard case .draft(let draft) = self.begin(job, view) else {
+            return try await self.forward(job, through: forwarder)
         }
-        if let recursors = self.recursors, !draft.hasFollowed {
-            return self.responder.finish(await self.complete(draft, recursors))
+        if job.rules.recursors != nil, !draft.hasFollowed { return await self.complete(draft, job) }
+        if draft.hasFollowed || !draft.aliases.isEmpty || !draft.hosts.isEmpty,
+            let answer = try? await self.forward(job, through: forwarder)
+        {
+            return answer
         }
-        if draft.hasFollowed || !draft.aliases.isEmpty || !draft.hosts.isEmpty {
-            if let answer = try? await forwarder.forward(
-                dns: packet, overTCP: overTCP, client: asker.address, token: asker.token)
-            {
-                return answer
-            }
-        }
-        return self.responder.finish(draft)
+        return job.responder.finish(draft)
     }
 
     /// Asks a server. If none can answer, this node's own registrations do. They can't show that a name does not exist.
-    private func answerWithoutView(
-        of topic: ViewTopic, _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker,
-        through forwarder: any RequestForwarder
-    ) async throws(ClusterError) -> [UInt8] {
+    private func answerWithoutView(of topic: ViewTopic, _ job: Job, through forwarder: any RequestForwarder)
+        async throws(ClusterError) -> [UInt8]
+    {
         do throws(ClusterError) {
-            return try await forwarder.forward(dns: packet, overTCP: overTCP, client: asker.address, token: asker.token)
+            return try await self.forward(job, through: forwarder)
         } catch {
             switch error {
             case .noServers, .noLeader, .notAccepted: break
             default: throw error
             }
             guard let rows = await self.ownRows(topic, nil),
-                case .draft(let draft) = self.responder.begin(
-                    packet: packet, overTCP: overTCP,
-                    view: ReadView(registry: rows, lastContact: .zero, knownLeader: false),
-                    asker: asker, seed: self.seed(), wallTime: self.wallTime()),
+                case .draft(let draft) = self.begin(
+                    job, ReadView(registry: rows, lastContact: .zero, knownLeader: false)),
                 draft.response.responseCode == .noError
             else { throw error }
-            guard let recursors = self.recursors else { return self.responder.finish(draft) }
-            return self.responder.finish(await self.complete(draft, recursors))
+            return await self.complete(draft, job)
         }
     }
 
-    private func recurse(_ query: DNSMessage, overTCP: Bool, packet: [UInt8]) async -> [UInt8] {
-        let limit = overTCP ? 65_535 : self.responder.datagramLimit(query)
-        let answer = await self.recursors?.ask(query, overTCP: overTCP)
-        return answer?.packet(limit: limit) ?? self.responder.failure(packet: packet, overTCP: overTCP)
+    // MARK: - Recursors
+
+    private func recurse(_ query: DNSMessage, _ job: Job) async -> [UInt8] {
+        let limit = job.overTCP ? 65_535 : job.responder.datagramLimit(query)
+        return await job.rules.recursors?.ask(query, overTCP: job.overTCP)?.packet(limit: limit) ?? job.failure
     }
 
     /// Adds the addresses that recursors know for names outside our domains.
-    private func complete(_ draft: DNSDraft, _ recursors: Recursors) async -> DNSDraft {
+    private func complete(_ draft: DNSDraft, _ job: Job) async -> [UInt8] {
+        guard let recursors = job.rules.recursors else { return job.responder.finish(draft) }
         var draft = draft
         let type = draft.query.questions[0].type
         for name in draft.aliases {
@@ -190,6 +208,6 @@ extension DNSServer {
         for name in draft.hosts {
             draft.response.additional += await recursors.addresses(of: name, type: type)
         }
-        return draft
+        return job.responder.finish(draft)
     }
 }

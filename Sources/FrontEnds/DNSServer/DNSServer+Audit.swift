@@ -15,9 +15,9 @@ extension DNSServer {
     /// A question is refused if its name exists, but not for the caller. The answer does not tell the difference, so the
     /// audit file does.
     /// - Parameter agent: the node that has forwarded the question. Nil if it came here directly.
-    func auditRefusal(_ packet: [UInt8], _ answer: [UInt8], _ asker: DNSAsker, from agent: String?) {
+    func auditRefusal(_ query: DNSMessage?, _ answer: [UInt8], _ asker: DNSAsker, from agent: String?) {
         guard let audit, let header = DNSMessage.header(of: answer), header.responseCode != .noError,
-            let question = self.responder.question(in: packet)?.questions.first
+            let question = query?.questions.first
         else { return }
         var event = AuditEvent(.dns, .refused, action: "\(question.type)", resource: "\(question.name)".lowercased())
         event.accessor = asker.caller.accessor

@@ -7,10 +7,12 @@ import Units
 extension DNSServer {
     /// Like `answer`, but the work takes turns with that of other callers.
     public func answerInTurn(
-        packet: [UInt8], overTCP: Bool, client: [UInt8], from agent: String? = nil, token: String? = nil
+        packet: [UInt8], overTCP: Bool, client: [UInt8], from agent: String? = nil, token: String? = nil,
+        settings: [UInt8] = []
     ) async -> [UInt8] {
         await withTaskExecutorPreference(self.accounts.noteQuestion(from: client, at: agent ?? "")) {
-            await self.answer(packet: packet, overTCP: overTCP, client: client, from: agent, token: token)
+            await self.answer(
+                packet: packet, overTCP: overTCP, client: client, from: agent, token: token, settings: settings)
         }
     }
 }

@@ -14,9 +14,8 @@ import Units
 /// Listens for DNS over UDP and TCP. By default, a server answers from its own state, however old it is (like `?stale`, as in
 /// Consul's DNS). A client agent forwards the packet to its server. Names outside our domains go to the recursors.
 public final class DNSServer: Sendable {
-    /// Answers from the state. A reload replaces it.
-    var responder: DNSResponder { self.present.withLock { $0 } }
-    private let present: Mutex<DNSResponder>
+    /// A reload replaces them.
+    let known: Mutex<KnownRules>
     let listener: DNSListenerSettings
     let cluster: any NodeAPI
     let callers: any CallerDirectory
@@ -32,8 +31,6 @@ public final class DNSServer: Sendable {
     let seed: @Sendable () -> UInt64
     let wallTime: @Sendable () -> UInt32
     private let connections: Connections
-    /// Nil if no recursors are configured.
-    let recursors: Recursors?
     /// The virtual addresses that are being assigned, by the name of the service in lower case.
     let assignments: Mutex<[String: Task<ClusterError?, Never>]> = Mutex([:])
     private let state = Mutex(State())
@@ -64,11 +61,7 @@ public final class DNSServer: Sendable {
     ) {
         self.accounts = accounts
         self.times = times
-        var settings = settings
-        settings.offersRecursion = !listener.recursion.recursors.isEmpty
-        self.present = Mutex(DNSResponder(settings: settings))
-        self.recursors =
-            settings.offersRecursion ? Recursors(settings: listener.recursion, group: group) : nil
+        self.known = Mutex(KnownRules(own: DNSRules(settings, listener, group: group)))
         self.listener = listener
         self.cluster = cluster
         self.callers = callers
@@ -88,16 +81,16 @@ public final class DNSServer: Sendable {
         return { next.wrappingAdd(1, ordering: .relaxed).oldValue }
     }
 
-    /// Uses other settings from now on. The recursors stay as they were at the start.
-    public func reload(_ settings: DNSSettings) {
-        var settings = settings
-        settings.offersRecursion = self.recursors != nil
-        let responder = DNSResponder(settings: settings)
-        self.present.withLock { $0 = responder }
+    /// Uses other settings from now on. Only the recursors and the freshness count of `listener`; nil keeps those of the start.
+    public func reload(_ settings: DNSSettings, listener: DNSListenerSettings? = nil) {
+        let rules = DNSRules(settings, listener ?? self.listener, group: self.group)
+        self.known.withLock { $0 = KnownRules(own: rules) }
     }
 
     /// Frees the answers that nobody has asked for since the last call.
-    public func removeUnusedAnswers() { self.responder.removeUnusedAnswers() }
+    public func removeUnusedAnswers() {
+        for rules in self.known.withLock({ $0.removeUnused() }) { rules.responder.removeUnusedAnswers() }
+    }
 
     // MARK: - Life cycle
 

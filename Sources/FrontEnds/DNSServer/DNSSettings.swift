@@ -1,3 +1,4 @@
+import APIModel
 import DNSCodec
 import Units
 
@@ -14,6 +15,9 @@ public struct DNSSettings: Sendable, Equatable {
     public var serviceTimeToLive: [String: UInt32] = [:]
     /// True if instances with a warning are also left out.
     public var onlyPassing = false
+    /// True if instances in the zone of `locality` come alone, and otherwise those in its region.
+    public var prefersLocality: Bool = false
+    public var locality: Locality?
     /// The maximum number of records in an answer about a service over UDP without EDNS.
     public var udpAnswerLimit = 3
     /// `enable_truncate`: sets TC if instances were left out. By default, TC is not set, because the returned instances

@@ -26,7 +26,7 @@ extension ResponderWork {
             $0.status != .critical && (!self.settings.onlyPassing || $0.status == .passing)
         }
         return self.prepare(
-            instances, isLocation: isLocation, timeToLive: self.settings.timeToLive(ofService: service))
+            self.nearest(instances), isLocation: isLocation, timeToLive: self.settings.timeToLive(ofService: service))
     }
 
     /// The virtual address is returned even if no instance is healthy.

@@ -1,5 +1,6 @@
 import APIModel
 import DNSCodec
+import JSON
 import Registry
 import Units
 
@@ -141,7 +142,20 @@ extension ResponderWork {
             return instance.service.tags.contains { $0.lowercased().utf8.elementsEqual(tag.utf8) } ? instance : nil
         }
         return self.prepare(
-            instances, isLocation: isLocation, timeToLive: self.settings.timeToLive(ofService: name))
+            self.nearest(instances), isLocation: isLocation, timeToLive: self.settings.timeToLive(ofService: name))
+    }
+
+    /// The instances in the preferred zone, or else those in its region, or else all.
+    func nearest(_ instances: [ServiceHealth]) -> [ServiceHealth] {
+        guard self.settings.prefersLocality, let own = self.settings.locality else { return instances }
+        let places: [(instance: ServiceHealth, zone: String)] = instances.compactMap { instance in
+            func text(_ field: StaticString) -> String {
+                JSONScan.scalar(field, in: instance.service.localityJSON).flatMap(JSONScan.text) ?? ""
+            }
+            return text("Region") == own.region ? (instance, text("Zone")) : nil
+        }
+        let zone: [ServiceHealth] = own.zone.isEmpty ? [] : places.filter { $0.zone == own.zone }.map(\.instance)
+        return [zone, places.map(\.instance)].first { !$0.isEmpty } ?? instances
     }
 
     func prepare(_ instances: [ServiceHealth], isLocation: Bool, timeToLive: UInt32) -> PreparedAnswer {

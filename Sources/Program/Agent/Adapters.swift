@@ -112,7 +112,17 @@ struct ServerCatalog: CatalogReader {
     let server: Server
 
     func node(_ name: String) async throws -> CatalogNode? {
-        CatalogNode(name, in: try await self.server.view(.default, timeout: .seconds(10)).registry)
+        let registry: Registry = try await self.server.view(.default, timeout: .seconds(10)).registry
+        var node: CatalogNode? = CatalogNode(name, in: registry)
+        // The leader may have revived the node before this read.
+        let start: UInt64 =
+            self.server.lastIndexAtStart.rawValue &+ registry.shownIndex &- registry.appliedIndex.rawValue
+        if let life = registry.check(Registry.agentCheckID, onNode: name),
+            life.modifyIndex > max(start, life.createIndex)
+        {
+            node?.hasFailed = true
+        }
+        return node
     }
 }
 
@@ -121,7 +131,10 @@ struct AgentCatalog: CatalogReader {
     let link: AgentLink
 
     func node(_ name: String) async throws -> CatalogNode? {
-        CatalogNode(try await self.link.nodeCatalog(name), intervalFactor: self.link.intervalFactor)
+        var node: CatalogNode? = CatalogNode(
+            try await self.link.nodeCatalog(name), intervalFactor: self.link.intervalFactor)
+        if self.link.hasFailed { node?.hasFailed = true }
+        return node
     }
 }
 

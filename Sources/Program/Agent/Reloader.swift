@@ -10,7 +10,7 @@ import Synchronization
 final class Reloader: Sendable {
     private let node: NodeContext
     private let assembly: NodeAssembly
-    private let requests: SharedRequests<Result<Void, LocalAgentError>>
+    private let requests: SharedRequests<Result<[String], LocalAgentError>>
     private let read: @Sendable () throws -> AgentConfiguration
     private let automatic: AutomaticReloads
     private let serving: BackgroundTask = BackgroundTask()
@@ -20,7 +20,7 @@ final class Reloader: Sendable {
     private let applied: Mutex<AgentConfiguration>
 
     init(
-        _ node: NodeContext, _ assembly: NodeAssembly, requests: SharedRequests<Result<Void, LocalAgentError>>,
+        _ node: NodeContext, _ assembly: NodeAssembly, requests: SharedRequests<Result<[String], LocalAgentError>>,
         read: @escaping @Sendable () throws -> AgentConfiguration
     ) {
         self.node = node
@@ -62,7 +62,8 @@ final class Reloader: Sendable {
             "the new configuration has an error: the old one stays in use", metadata: ["reason": "\(reason)"])
     }
 
-    private func apply() async throws(LocalAgentError) {
+    /// - Returns: the changed keys that need a restart.
+    private func apply() async throws(LocalAgentError) -> [String] {
         ServiceManager.shared.beginReload()
         defer { ServiceManager.shared.endReload() }
         let (new, steps): (AgentConfiguration, [ReloadStep])
@@ -90,14 +91,14 @@ final class Reloader: Sendable {
         self.failure.withLock { $0 = nil }
         self.applied.withLock { $0 = new }
         for warning in new.warnings { logger.warning("\(warning)") }
-        for key in self.node.configuration.keysThatNeedRestart(for: new) {
-            logger.warning("\(key) was changed: restart the agent to apply this")
-        }
+        let waiting: [String] = self.node.configuration.keysThatNeedRestart(for: new)
+        for key in waiting { logger.warning("\(key) was changed: restart the agent to apply this") }
         logger.info(
             "the configuration was reloaded",
             metadata: [
                 "services": "\(new.serviceDefinitions.count)", "checks": "\(new.checkDefinitions.count)",
                 "watches": "\(new.watches.count)",
             ])
+        return waiting
     }
 }

@@ -165,6 +165,7 @@ extension RunningAgent {
 
     static func dnsSettings(_ configuration: AgentConfiguration) throws(DNSCodecError) -> DNSSettings {
         var settings = configuration.dns
+        settings.locality = configuration.locality
         try settings.setNames(
             datacenter: configuration.datacenter, domain: "\(configuration.domain).",
             alternativeDomain: configuration.alternativeDomain.isEmpty ? "" : "\(configuration.alternativeDomain).")

@@ -54,7 +54,9 @@ public enum AgentFlags {
         Flag("config-dir", .configDirectory, "", "folder whose .hcl and .json files are read in order; repeatable"),
         Flag("config-file", .configFile, "", "HCL or JSON file, or a folder with such files; repeatable"),
         Flag("config-format", .configFormat, "", "hcl or json: format of all files, whatever their names"),
-        Flag("dev", .flag, "", "a single server on loopback for tests; its data is deleted at the end"),
+        Flag(
+            "dev", .flag, "",
+            "a single server for tests, on loopback unless -client is set; its data is deleted at the end"),
         Flag("hcl", .fragment, "", "configuration as HCL text, read after the files; repeatable"),
     ]
 

@@ -313,6 +313,9 @@ enum ConfigurationKeys {
         .live(
             "dns_config.only_passing", .flag(\.dns.onlyPassing), default: "false", "leave out instances with a warning"),
         .live(
+            "dns_config.prefer_locality", .flag(\.dns.prefersLocality), default: "false",
+            "give only the instances in the agent's zone, or else in its region, while any is healthy; only in Serai"),
+        .live(
             "dns_config.udp_answer_limit", .count(\.dns.udpAnswerLimit, .atLeast(1)), default: "3",
             "records in a UDP answer without EDNS"),
         .live(
@@ -334,20 +337,20 @@ enum ConfigurationKeys {
         .live(
             "dns_config.disable_compression", .negatedFlag(\.dns.compressesNames), default: "false",
             "do not compress names"),
-        .used(
+        .live(
             "dns_config.allow_stale", .flag(\.dnsListener.allowsStale), default: "true",
             "every server answers from its own state; with false it asks the leader first"),
-        .used(
+        .live(
             "dns_config.max_stale", .duration(\.dnsListener.maximumStaleness), default: "87600h",
             "a server that has not heard from a leader for longer asks for one before it answers"),
-        .used(
+        .live(
             "recursors", .recursors(\.dnsListener.recursion.recursors),
             "DNS servers for all other names: addresses or host names; without any, such questions are refused",
             flags: ["recursor": "DNS server for all other names; repeatable"]),
-        .used(
+        .live(
             "dns_config.recursor_timeout", .duration(\.dnsListener.recursion.timeout), default: "2s",
             "timeout of each recursor"),
-        .used(
+        .live(
             "dns_config.recursor_strategy", .choice(\.dnsListener.recursion.strategy, "sequential or random"),
             default: "`sequential`", "order of recursors: `sequential` or `random`"),
         .ignored("dns_config.use_cache", "answers come from the current state"),

@@ -1,5 +1,6 @@
 import APIModel
 import ClusterAPI
+import DNSServer
 import Fairness
 import Glibc
 import HTTPAPI
@@ -36,6 +37,9 @@ extension AgentConfiguration {
 
     private func checkIdentity(_ no: Complain) {
         if self.locality?.region.isEmpty == true { no("locality.zone", "needs a region: set locality.region") }
+        if self.dns.prefersLocality, self.locality == nil {
+            no("dns_config.prefer_locality", "needs the agent's place: set locality.region and locality.zone")
+        }
         if self.bootstrapExpect > 0, !self.server { no("bootstrap_expect", "is only for servers: set server") }
         if self.bootstrapExpect > 15 {
             no("bootstrap_expect", "must be at most 15: more servers only make writes slower")
@@ -44,7 +48,10 @@ extension AgentConfiguration {
 
     private func checkAddresses(_ no: Complain) {
         if self.development, !Self.isLoopback(self.bindAddress) {
-            no("bind_addr", "-dev has no protection, so it accepts only loopback addresses, not \(self.bindAddress)")
+            no(
+                "bind_addr",
+                "-dev keeps its RPC port on loopback, not on \(self.bindAddress): use -client for the API, or "
+                    + "-server -bootstrap-expect 1 -data-dir DIR for a server that others join")
         }
         Self.check([self.bindAddress], "bind_addr", no)
         Self.check([self.advertiseAddress], "advertise_addr", no)
@@ -57,12 +64,9 @@ extension AgentConfiguration {
             ("addresses.https", self.addresses.https), ("addresses.dns", self.addresses.dns),
             ("addresses.grpc", self.addresses.grpc), ("addresses.grpc_tls", self.addresses.grpcTLS),
         ] {
-            // Unix sockets are always local, so they pass the loopback check of `-dev`. Only HTTP and gRPC support them.
+            // Only HTTP and gRPC support Unix sockets.
             let list = key != "client_addr" && key != "addresses.dns" ? all.filter { !$0.hasPrefix("unix://") } : all
             Self.check(list, key, no)
-            if self.development, let outside = list.first(where: { !Self.isLoopback($0) }) {
-                no(key, "-dev has no protection, so it accepts only loopback addresses, not \(outside)")
-            }
         }
     }
 
@@ -125,6 +129,12 @@ extension AgentConfiguration {
             remarks.append(
                 "bootstrap_expect: \(self.bootstrapExpect) servers tolerate only as many failures as \(self.bootstrapExpect - 1); use an odd number"
             )
+        }
+        let served: [String] =
+            self.clientAddresses + self.addresses.http + self.addresses.https + self.addresses.dns + self.addresses.grpc
+            + self.addresses.grpcTLS
+        if self.development, let outside = served.first(where: { !Self.isLoopback($0) && !$0.hasPrefix("unix://") }) {
+            remarks.append("-dev has no protection: everybody who reaches \(outside) can read and change everything")
         }
         remarks += self.joinRemarks
         if !self.server, self.http.rates.mode != .disabled {

@@ -25,7 +25,7 @@ import VaultCA
 public struct AgentConfiguration: Sendable {
     /// True for a server, which takes part in consensus. False for a client agent.
     public var server = false
-    /// `-dev`: a single server without access control. It listens only on loopback, and its state is deleted when the
+    /// `-dev`: a single server without access control. Its RPC port is on loopback, and its state is deleted when the
     /// process ends.
     public var development = false
     /// The number of servers that form the new cluster together. 0 on client agents, and on servers that join an

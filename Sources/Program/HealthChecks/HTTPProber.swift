@@ -21,11 +21,13 @@ public struct HTTPProbe: Probe, Equatable {
     public var body: String
     public var followsRedirects: Bool
     public var tls: ProbeTLS
+    public var expectation: HTTPExpectation
 
     public init(
         url: String, method: String = "GET", headers: [Header] = [], body: String = "", followsRedirects: Bool = true,
-        tls: ProbeTLS = ProbeTLS()
+        tls: ProbeTLS = ProbeTLS(), expectation: HTTPExpectation = HTTPExpectation()
     ) {
+        self.expectation = expectation
         self.url = url
         self.method = method
         self.headers = headers
@@ -99,18 +101,20 @@ struct HTTPProber: Prober {
     private func ask(_ request: WebRequest) async throws -> ProbeResult {
         let response = try await self.client.send(request)
         var tail = OutputTail(limit: self.plan.outputLimit)
+        var search: HTTPExpectation.Search = self.target.expectation.search
         do {
-            for try await buffer in response.body { tail.append(buffer.readableBytesView) }
+            for try await buffer in response.body {
+                tail.append(buffer.readableBytesView)
+                search.read(buffer.readableBytesView)
+            }
         } catch {
             // The status has been received. An interrupted or endless body does not change it.
         }
-        let status: HealthStatus =
-            switch response.status.code {
-            case 200..<300: .passing
-            case 429: .warning
-            default: .critical
-            }
-        return ProbeResult(status: status, output: "\(self.title): \(response.status.text) Output: \(tail.text)")
+        let status: HealthStatus = self.target.expectation.status(for: UInt(response.status.code))
+        let lacksText: Bool = status == .passing && !search.isFound
+        let result: String = response.status.text + (lacksText ? ", but without the expected text." : "")
+        return ProbeResult(
+            status: lacksText ? .critical : status, output: "\(self.title): \(result) Output: \(tail.text)")
     }
 
     /// Why a request got no response, in words that fit after the URL.

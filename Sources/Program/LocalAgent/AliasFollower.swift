@@ -83,7 +83,7 @@ private struct FollowedNode: Sendable {
         /// The state's applied index.
         var index: LogIndex
         var checks: [LogCheck]
-        /// The ids of the node's services.
+        /// The ids of the node's services, and "" if the node exists.
         var services: Set<ByteKey>
     }
 
@@ -105,6 +105,8 @@ private struct FollowedNode: Sendable {
         let registry = found.view.registry
         return Health(
             index: registry.appliedIndex, checks: registry.checks(onNode: self.name).value.map(\.message),
-            services: Set(registry.nodeServices(self.name).value?.services.map { ByteKey($0.id) } ?? []))
+            services: Set(
+                registry.nodeServices(self.name).value.map { $0.services.map { ByteKey($0.id) } + [ByteKey("")] } ?? [])
+        )
     }
 }

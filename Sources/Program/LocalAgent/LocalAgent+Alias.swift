@@ -25,7 +25,7 @@ struct AliasTarget: Sendable, Equatable {
 
     /// - Parameters:
     ///   - checks: the checks of the service and of its node. Other checks are ignored. The alias itself must not be included.
-    ///   - serviceExists: called if the service has no checks.
+    ///   - serviceExists: called if the target has no checks. Without a service it asks about the node.
     func verdict(of checks: [LogCheck], serviceExists: () -> Bool) -> (status: HealthStatus, output: String) {
         var status = HealthStatus.passing
         var output = "No checks found."
@@ -45,6 +45,7 @@ struct AliasTarget: Sendable, Equatable {
             if status == .critical { break }
         }
         if !isFound, !serviceExists() {
+            if self.service.isEmpty { return (.critical, "Node \(self.node) could not be found") }
             return (.critical, "Service \(self.service) could not be found on node \(self.node)")
         }
         return (status, output)

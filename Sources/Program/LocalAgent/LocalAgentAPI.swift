@@ -151,5 +151,6 @@ public protocol LocalAgentAPI: Sendable {
     /// Starts a graceful leave. Returns once it has begun.
     func leave() async throws(LocalAgentError)
     func forceLeave(_ name: String, prune: Bool) async throws(LocalAgentError)
-    func reload() async throws(LocalAgentError)
+    /// - Returns: the changed keys that need a restart.
+    func reload() async throws(LocalAgentError) -> [String]
 }

@@ -11,11 +11,14 @@ public struct CatalogNode: Sendable, Equatable {
     public var recentChecks: Set<String> = []
     /// The next full sync waits for this many of its intervals. It is above 1 in a large cluster.
     public var intervalFactor: UInt64 = 1
+    /// True if the node has counted as failed since the start of this process.
+    public var hasFailed: Bool
 
     public init(node: LogNode, services: [LogService], checks: [LogCheck]) {
         self.node = node
         self.services = services
         self.checks = checks
+        self.hasFailed = checks.contains { $0.id == Registry.agentCheckID && $0.status == "critical" }
     }
 }
 
@@ -55,7 +58,8 @@ public protocol ProcessControlAPI: Sendable {
     func join(_ address: String) async throws(LocalAgentError)
     func leave() async throws(LocalAgentError)
     func forceLeave(_ name: String, prune: Bool) async throws(LocalAgentError)
-    func reload() async throws(LocalAgentError)
+    /// - Returns: the changed keys that need a restart.
+    func reload() async throws(LocalAgentError) -> [String]
 }
 
 /// A row of this machine's own state. The bytes are JSON made by this module, and a store keeps them unchanged.

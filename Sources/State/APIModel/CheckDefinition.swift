@@ -31,6 +31,10 @@ public struct CheckDefinition: APIDefinition {
     public var header: [Header] = []
     public var body = ""
     public var disableRedirects = false
+    /// Statuses and ranges that pass instead of 2xx, such as `200,300-399`.
+    public var expectedStatus: String = ""
+    /// A text that the body must contain.
+    public var expectedBody: String = ""
     public var tcp = ""
     public var tcpUseTLS = false
     public var udp = ""
@@ -133,6 +137,13 @@ extension CheckDefinition {
         .init(
             "Header", "header", .textsMap, "headers of the request", inCatalog: 4, stored: [.init("header", \.header)],
             read: readHeader),
+        .init(
+            "ExpectedStatus", "expected_status", .text, default: "`200-299`",
+            "statuses that pass, such as `200,401,300-399`; only in Serai", inCatalog: 23,
+            stored: [.init("expected_status", \.expectedStatus)], read: readExpectedStatus),
+        .text(
+            "ExpectedBody", "expected_body", \.expectedBody, "text that the body must contain; only in Serai",
+            inCatalog: 24),
         .text("TCP", "tcp", \.tcp, "`host:port` of a TCP service", inCatalog: 8),
         .flag("TCPUseTLS", "tcp_use_tls", \.tcpUseTLS, "connect with TLS", inCatalog: 9),
         .text("UDP", "udp", \.udp, "`host:port` of a UDP service", inCatalog: 10),
@@ -182,6 +193,19 @@ extension CheckDefinition {
             let list = JSONFields([.init(name: "Header", value: entry.value)])
             check.header.append(.init(name: entry.name, values: try list.strings("Header")))
         }
+    }
+
+    /// The API also takes a number, and a list.
+    private static func readExpectedStatus(_ check: inout Self, _ json: DefinitionDecoder) throws(JSONError) {
+        let value: JSONValue = json.fields["ExpectedStatus"] ?? .null
+        var parts: [String] = []
+        for element in value.elements.isEmpty && value != .array([]) ? [value] : value.elements {
+            switch element {
+            case .number(let text), .string(let text): parts.append(text)
+            case .null, .bool, .array, .object: throw JSONError("ExpectedStatus must be a text such as \"200,300-399\"")
+            }
+        }
+        check.expectedStatus = parts.joined(separator: ",")
     }
 
     /// Keeps negative values, so that the validation can refuse them.

@@ -45,7 +45,7 @@ struct AccessModeTests {
         }
 
         func forward(
-            dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String
+            dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String, settings: [UInt8]
         ) async throws(ClusterError) -> [UInt8] { [] }
     }
 

@@ -31,7 +31,7 @@ import Units
         }
 
         func forward(
-            dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String
+            dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String, settings: [UInt8]
         ) async throws(ClusterError) -> [UInt8] { throw .noServers }
 
         var mesh: ForwardedMeshQuestions {

@@ -216,7 +216,7 @@ final class TestCluster: FakeServer, FakeForwarder {
     }
 
     func forward(
-        dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String
+        dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String, settings: [UInt8]
     ) async throws(ClusterError) -> [UInt8] {
         if let error = self.error { throw error }
         self.forwardedPackets.withLock { $0.append(packet) }

@@ -69,18 +69,20 @@ struct FlagTests {
         #expect(lines.contains { $0.hasPrefix("  -retry-join ") })
     }
 
-    @Test("-dev is one server on loopback, and refuses to be anything more open")
+    @Test("-dev is one server whose RPC port stays on loopback, and warns of an open API")
     func developmentStaysOnLoopback() throws {
         let made = try load("-dev")
         #expect(made.server && made.development && made.bootstrapExpect == 1)
         #expect(made.bindAddress == "127.0.0.1" && made.advertiseAddress == "127.0.0.1")
         #expect(made.ports.grpc == 8502 && made.logLevel == .debug && made.dataDirectory.isEmpty)
+        let open = try load("-dev", "-client", "0.0.0.0")
+        #expect(made.warnings.isEmpty && open.bindAddress == "127.0.0.1")
         #expect(
-            complaint("-dev", "-client", "0.0.0.0")
-                == "client_addr: -dev has no protection, so it accepts only loopback addresses, not 0.0.0.0")
+            open.warnings == ["-dev has no protection: everybody who reaches 0.0.0.0 can read and change everything"])
         #expect(
             complaint("-dev", "-bind", "10.0.0.7")
-                == "bind_addr: -dev has no protection, so it accepts only loopback addresses, not 10.0.0.7")
+                == "bind_addr: -dev keeps its RPC port on loopback, not on 10.0.0.7: use -client for the API, or "
+                + "-server -bootstrap-expect 1 -data-dir DIR for a server that others join")
     }
 }
 

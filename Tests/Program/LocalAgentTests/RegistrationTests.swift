@@ -90,12 +90,12 @@ import Units
         try await agent.registerService(web, replaceExistingChecks: false)
         try await agent.updateCheck("service:web", status: "passing", output: "fine")
         try await settled(agent)
-        let attempts = self.bench.cluster.attempts
+        let (attempts, catalog) = (self.bench.cluster.attempts, self.bench.cluster.catalog)
         try await agent.registerService(web, replaceExistingChecks: true)
         #expect(await agent.state().checks.map(\.status) == ["passing"])
         #expect(await agent.state().checks.map(\.output) == ["fine"])
         #expect(await agent.outOfSync() == 0)
-        #expect(self.bench.cluster.attempts == attempts)
+        #expect(self.bench.cluster.attempts == attempts + 1 && self.bench.cluster.catalog == catalog)
         await agent.stop()
     }
 

@@ -1119,6 +1119,9 @@ public nonisolated struct PeerAck: Sendable {
   /// the ids of the servers that were last shut out
   public var shutOut: [UInt64] = []
 
+  /// to a first lease: the catalog has the node as failed
+  public var hasFailed_p: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1213,6 +1216,9 @@ public nonisolated struct PeerDNSRequest: Sendable {
 
   /// the address that asks, 4 or 16 bytes; empty when it is not known
   public var client: Data = Data()
+
+  /// of the agent, as JSON; without them the server's own count
+  public var settings: Data = Data()
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -4027,7 +4033,7 @@ nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Ack"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{3}shut_out\0\u{4}$trust_step\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{3}shut_out\0\u{3}has_failed\0\u{4}#trust_step\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4044,6 +4050,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
       case 7: try { try decoder.decodeSingularStringField(value: &self.moveTo) }()
       case 8: try { try decoder.decodeSingularUInt32Field(value: &self.moves) }()
       case 9: try { try decoder.decodeRepeatedFixed64Field(value: &self.shutOut) }()
+      case 10: try { try decoder.decodeSingularBoolField(value: &self.hasFailed_p) }()
       case 45: try { try decoder.decodeSingularUInt64Field(value: &self.trustStep) }()
       default: break
       }
@@ -4082,6 +4089,9 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if !self.shutOut.isEmpty {
       try visitor.visitPackedFixed64Field(value: self.shutOut, fieldNumber: 9)
     }
+    if self.hasFailed_p != false {
+      try visitor.visitSingularBoolField(value: self.hasFailed_p, fieldNumber: 10)
+    }
     if self.trustStep != 0 {
       try visitor.visitSingularUInt64Field(value: self.trustStep, fieldNumber: 45)
     }
@@ -4099,6 +4109,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if lhs.moveTo != rhs.moveTo {return false}
     if lhs.moves != rhs.moves {return false}
     if lhs.shutOut != rhs.shutOut {return false}
+    if lhs.hasFailed_p != rhs.hasFailed_p {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4275,7 +4286,7 @@ nonisolated extension PeerHTTPResponse: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension PeerDNSRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".DNSRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}packet\0\u{1}tcp\0\u{1}client\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}packet\0\u{1}tcp\0\u{1}client\0\u{1}settings\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4286,6 +4297,7 @@ nonisolated extension PeerDNSRequest: SwiftProtobuf.Message, SwiftProtobuf._Mess
       case 1: try { try decoder.decodeSingularBytesField(value: &self.packet) }()
       case 2: try { try decoder.decodeSingularBoolField(value: &self.tcp) }()
       case 3: try { try decoder.decodeSingularBytesField(value: &self.client) }()
+      case 4: try { try decoder.decodeSingularBytesField(value: &self.settings) }()
       default: break
       }
     }
@@ -4301,6 +4313,9 @@ nonisolated extension PeerDNSRequest: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if !self.client.isEmpty {
       try visitor.visitSingularBytesField(value: self.client, fieldNumber: 3)
     }
+    if !self.settings.isEmpty {
+      try visitor.visitSingularBytesField(value: self.settings, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4308,6 +4323,7 @@ nonisolated extension PeerDNSRequest: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if lhs.packet != rhs.packet {return false}
     if lhs.tcp != rhs.tcp {return false}
     if lhs.client != rhs.client {return false}
+    if lhs.settings != rhs.settings {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

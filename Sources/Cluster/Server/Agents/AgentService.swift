@@ -39,7 +39,10 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
         let answer: PeerResponse = self.renew(keep, from: agent)
         guard keep.isFirst, answer.error.isEmpty else { return answer }
         let isCaughtUp: Bool = (try? await self.router.view(.default, timeout: Self.catchingUpTime)) != nil
-        return self.renew(keep, from: agent, isCaughtUp: isCaughtUp)
+        var response: PeerResponse = self.renew(keep, from: agent, isCaughtUp: isCaughtUp)
+        // The first renewal may have revived the node meanwhile.
+        if answer.ack.hasFailed_p, response.error.isEmpty { response.ack.hasFailed_p = true }
+        return response
     }
 
     func renew(_ keep: PeerLeaseKeep, from agent: NodeID, isCaughtUp: Bool = true) -> PeerResponse {
@@ -52,6 +55,9 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
             response.ack.history = registry.history(ofCluster: self.ports.clusterID)?.rawValue ?? 0
             response.ack.applied = registry.appliedIndex.rawValue
             response.ack.spreadMs = UInt32(clamping: registry.spreadTime.rawValue / 1_000_000)
+            if keep.isFirst {
+                response.ack.hasFailed_p = registry.check(Registry.agentCheckID, onNode: keep.node)?.status == .critical
+            }
             if !keep.hasCoordinate, let written = registry.coordinate(ofNode: keep.node).value {
                 response.ack.coordinate = written.message
             }

@@ -1,3 +1,4 @@
+import APIModel
 import AccessPolicy
 import CatalogFilters
 import ClusterAPI
@@ -103,6 +104,7 @@ enum CatalogHandlers {
             checks.append(try LogCheck(check))
         }
         register.checks = checks
+        if checks.isEmpty { try DroppedChecks.refuse(inRegistration: json) }
         return register
     }
 

@@ -41,7 +41,7 @@ struct DNSListeners: NodePart {
 
     func prepareReload(to new: AgentConfiguration) throws -> ReloadStep? {
         let settings: DNSSettings = try RunningAgent.dnsSettings(new)
-        return { for server in self.all { server.reload(settings) } }
+        return { for server in self.all { server.reload(settings, listener: new.dnsListener) } }
     }
 
     func removeUnusedAnswers() { for server in self.all { server.removeUnusedAnswers() } }

@@ -49,7 +49,7 @@ struct PeerPort: NodePart, ServerServices {
     func answer(_ question: PeerDNSRequest, from agent: String, token: String) async -> [UInt8] {
         await self.names.answerInTurn(
             packet: [UInt8](question.packet), overTCP: question.tcp, client: [UInt8](question.client), from: agent,
-            token: token)
+            token: token, settings: [UInt8](question.settings))
     }
 
     func admit(_ request: PeerSignCertificate, with jwt: JoinJWT, from address: String) async -> PeerResponse {

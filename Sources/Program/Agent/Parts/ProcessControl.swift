@@ -222,7 +222,7 @@ final class ProcessControl: ProcessControlAPI, NodePart {
 
     func leave() async throws(LocalAgentError) { try await self.requests.departure.ask() }
 
-    func reload() async throws(LocalAgentError) {
+    func reload() async throws(LocalAgentError) -> [String] {
         try (await self.requests.reloads.ask() ?? .failure(.failed("the agent is stopping"))).get()
     }
 

@@ -34,6 +34,7 @@ extension AgentCore {
         case .service(let id, let version):
             self.trace(.synced(RowKey(isService: true, id: id)))
             self.rows.services[id]?.mark.confirm(version)
+            if self.rows.services[id]?.mark.isSynced == true { self.rows.services[id]?.hasNewTags = false }
         case .check(let id, let version, let output):
             self.trace(.synced(RowKey(isService: false, id: id)))
             self.rows.checks[id]?.mark.confirm(version)
@@ -50,6 +51,19 @@ extension AgentCore {
         }
         if case .service(let id, _) = row { self.rows.finishRemovalIfReplaced(RowKey(isService: true, id: id)) }
         if case .check(let id, _, _) = row { self.rows.finishRemovalIfReplaced(RowKey(isService: false, id: id)) }
+    }
+
+    /// The catalog refuses a check if somebody has removed its service there. Such a check stays due, and a full sync writes both.
+    mutating func forgive(_ refusals: inout [Refusal], withoutServiceIn catalog: CatalogNode?) {
+        let present: Set<ByteKey> = Set((catalog?.services ?? []).map { RowKey.service($0.id).folded.id })
+        let count: Int = refusals.count
+        refusals.removeAll { refusal in
+            guard case .register(let register)? = refusal.command.command.kind, !register.hasService,
+                let service = register.checks.first.map({ RowKey.service($0.serviceID) })
+            else { return false }
+            return self.rows.mark(of: service)?.isSynced == true && !present.contains(service.folded.id)
+        }
+        if refusals.count < count { self.sync.readsFirst = true }
     }
 
     /// One service whose token has ended makes a server deny the whole batch. This takes out of the refusals what the node's

@@ -179,16 +179,19 @@ extension AgentCore {
 
     mutating func putService(_ definition: ServiceDefinition, parent: String, configured: Bool) {
         let key = ByteKey(definition.effectiveID)
-        let row = definition.catalogForm(locality: self.settings.locality)
+        var row = definition.catalogForm(locality: self.settings.locality)
         if var service = self.rows.services[key] {
-            service.definition = definition
-            service.parent = parent
-            service.configured = configured
-            if service.row != row || service.mark.isRejected {
-                service.row = row
-                service.mark.changed()
-            }
+            let keepsTags: Bool =
+                configured && definition.enableTagOverride && service.definition.tags == definition.tags
+            if keepsTags { row.tags = service.row.tags }
+            let isChanged: Bool = service.row != row || service.mark.isRejected
+            if isChanged, keepsTags { self.sync.readsFirst = true }
+            if service.row.tags != row.tags { service.hasNewTags = true }
+            (service.definition, service.parent, service.configured, service.row) = (
+                definition, parent, configured, row
+            )
             self.rows.services[key] = service
+            if isChanged { self.rewrite(service: row.id) }
         } else {
             self.rows.services[key] = LocalService(
                 definition: definition, parent: parent, configured: configured, row: row, mark: self.newMark())
@@ -200,5 +203,24 @@ extension AgentCore {
             self.rows.checks[checkKey]?.row.serviceName = row.name
             self.rows.checks[checkKey]?.mark.changed()
         }
+    }
+
+    /// Somebody may have changed or removed these rows in the catalog. So a registration writes them even if it changes nothing here.
+    mutating func rewrite(_ keys: [RowKey]) {
+        for key in keys {
+            guard key.isService, let service = self.rows.services[key.id] else {
+                if !key.isService { self.rows.checks[key.id]?.mark.changed() }
+                continue
+            }
+            if service.definition.enableTagOverride, service.mark.isSynced { self.sync.readsFirst = true }
+            self.rewrite(service: service.row.id)
+        }
+        self.sync.isWoken = true
+    }
+
+    /// The catalog removes a service with its checks. If the service came back alone, it would count as passing.
+    private mutating func rewrite(service id: String) {
+        self.rows.services[ByteKey(id)]?.mark.changed()
+        for check in self.rows.checks(of: id) { self.rows.checks[ByteKey(check.row.id)]?.mark.changed() }
     }
 }

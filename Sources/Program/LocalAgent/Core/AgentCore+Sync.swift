@@ -20,6 +20,8 @@ extension AgentCore {
         var isOutdated: Bool = false
         /// True from then until such a read has succeeded.
         var readsNewHistory: Bool = false
+        /// True if the next write depends on what others have done to this node's rows.
+        var readsFirst: Bool = false
         /// Until this time, a write of this agent's previous process may still reach the catalog. The next full sync
         /// after that time corrects its effects and sets this to nil.
         var lateWritesEnd: Instant?
@@ -82,8 +84,8 @@ extension AgentCore {
         if self.sync.isOutdated {
             (self.sync.isOutdated, self.sync.readsNewHistory, self.sync.nextFullSync) = (false, true, now)
         }
-        if now >= self.sync.nextFullSync {
-            self.sync.exchange = .reading
+        if now >= self.sync.nextFullSync || self.sync.readsFirst && self.sync.fullSyncs > 0 {
+            (self.sync.exchange, self.sync.readsFirst) = (.reading, false)
             self.confirmations.asked(at: now)
             self.directives.append(.readCatalog)
             return
@@ -165,7 +167,10 @@ extension AgentCore {
             self.sync.retryDelay = .zero
             self.write(Write(rest: self.rows.commands()[...], isFullSync: true), at: now)
         case .readingOwner(var write, var refusals):
-            if !isAnother { write.again = Self.takeTokenless(from: &refusals, catalog: found) }
+            if !isAnother {
+                self.forgive(&refusals, withoutServiceIn: found)
+                write.again = Self.takeTokenless(from: &refusals, catalog: found)
+            }
             self.handle(refusals, of: write, nameIsTaken: isAnother, at: now)
         case .none, .writing: break
         }
@@ -188,8 +193,9 @@ extension AgentCore {
     }
 
     private mutating func compare(with catalog: CatalogNode?, at now: Instant) {
-        let statusesChanged = catalog.map { self.rows.adoptStatuses(from: $0) } ?? false
-        if statusesChanged { self.stateChanged(at: now) }
+        if let catalog, !catalog.hasFailed || self.settings.inheritsStatuses, self.rows.adoptStatuses(from: catalog) {
+            self.stateChanged(at: now)
+        }
         let comparison = self.rows.compare(
             with: catalog, comparesOutput: self.settings.checkUpdateInterval == .zero)
         for (key, output) in comparison.outputs { self.noteOutput(output, inRowOf: key) }

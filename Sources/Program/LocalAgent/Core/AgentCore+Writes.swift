@@ -193,9 +193,10 @@ extension AgentCore {
         }
         for (request, changes) in transaction.requests {
             if case .removeOverdueService = request.what { self.removedOverdueService(changes) }
+            let concerns: [RowKey] = request.what.waitsForCatalog ? self.concerns(of: request.what) : []
+            if !concerns.isEmpty { self.rewrite(concerns) }
             guard let token = request.token else { continue }
             if request.waitsForCatalog {
-                let concerns = self.concerns(of: request.what)
                 self.beginConfirmation(of: changes.map(\.key) + concerns, token: token, at: now)
             } else {
                 self.answer(token)

@@ -214,7 +214,9 @@ extension LocalRows {
                 continue
             }
             var mine = service.row
-            if service.definition.enableTagOverride, mine.tags != row.tags {
+            if mine.tags == row.tags {
+                self.services[key]?.hasNewTags = false
+            } else if service.definition.enableTagOverride, !service.hasNewTags {
                 mine.tags = row.tags
                 self.services[key]?.row.tags = row.tags
                 result.tagsChanged = true
@@ -247,7 +249,7 @@ extension LocalRows {
     }
 
     /// After the agent's start, each check gets its status from the catalog until it has a result. So a restart does not make
-    /// services critical.
+    /// services critical. A status from before a failure of the node says nothing, so don't call it then.
     /// - Returns: true if a status has changed.
     mutating func adoptStatuses(from catalog: CatalogNode) -> Bool {
         var isChanged = false

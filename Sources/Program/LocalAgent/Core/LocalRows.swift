@@ -48,6 +48,8 @@ struct LocalService: Sendable {
     var configured: Bool
     var row: LogService
     var mark: SyncMark
+    /// True until the catalog has the tags of a changed registration. They count even with `EnableTagOverride`.
+    var hasNewTags: Bool = false
 }
 
 struct LocalCheck: Sendable {

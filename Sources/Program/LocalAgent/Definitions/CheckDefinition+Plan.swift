@@ -72,9 +72,12 @@ extension CheckDefinition {
         guard method.utf8.allSatisfy({ $0 >= UInt8(ascii: "A") && $0 <= UInt8(ascii: "Z") }) else {
             throw .invalid("Invalid check: \"\(self.method)\" is not an HTTP method")
         }
+        let expectation: HTTPExpectation = try Self.known(
+            HTTPExpectation(statuses: self.expectedStatus, text: self.expectedBody),
+            "ExpectedStatus must be statuses and ranges such as 200,300-399", self.expectedStatus)
         return HTTPProbe(
             url: self.http, method: method,
             headers: self.header.map { HTTPProbe.Header(name: $0.name, values: $0.values) }, body: self.body,
-            followsRedirects: !self.disableRedirects, tls: self.tls(settings))
+            followsRedirects: !self.disableRedirects, tls: self.tls(settings), expectation: expectation)
     }
 }

@@ -14,6 +14,10 @@ extension CheckDefinition {
         if polled && self.isAlias { return "Interval cannot be set for Alias checks" }
         if self.isAlias && self.ttl > .zero { return "TTL must be not be set for Alias checks" }
         if !polled && !self.isAlias && self.ttl == .zero { return "TTL must be > 0 for TTL checks" }
+        if self.http.isEmpty, !self.expectedStatus.isEmpty || !self.expectedBody.isEmpty {
+            return "ExpectedStatus and ExpectedBody are only for HTTP checks"
+        }
+        if self.expectedBody.utf8.count > 256 { return "ExpectedBody can have at most 256 bytes" }
         if self.outputMaxSize < 0 { return "MaxOutputMaxSize must be positive" }
         if self.failuresBeforeWarning > self.failuresBeforeCritical {
             return "FailuresBeforeWarning can't be higher than FailuresBeforeCritical"

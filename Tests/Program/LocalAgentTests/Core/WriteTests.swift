@@ -61,12 +61,13 @@ import Units
             ])
     }
 
-    @Test func aRequestThatChangesNothingTouchesNeitherDiskNorCatalog() {
+    @Test func aRequestThatChangesNothingGoesToTheCatalogAndNotToTheDisk() {
         var agent = Script.synced()
         _ = agent.register(service("web"), 1)
         _ = agent.stored()
         _ = agent.proposed()
-        #expect(agent.register(service("web"), 2) == ["answer 2"])
+        #expect(agent.register(service("web"), 2) == ["propose +web"])
+        #expect(agent.proposed() == ["answer 2"])
     }
 
     @Test func aRepeatedRegistrationWaitsForTheCatalogToo() {
@@ -76,6 +77,7 @@ import Units
         // The first caller has gone. The next one repeats the registration.
         #expect(agent.tell { $0.abandoned(1, at: $1) } == ["answer 1"])
         #expect(agent.register(service("web"), 2) == [])
+        #expect(agent.proposed() == ["propose +web"])
         #expect(agent.proposed() == ["answer 2"])
     }
 

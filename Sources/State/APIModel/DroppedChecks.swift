@@ -1,0 +1,70 @@
+import JSON
+import Units
+
+/// Unknown fields of a registration are ignored. But a service without its check counts as healthy, so a field that was meant as a
+/// check is an error.
+public enum DroppedChecks {
+    private static let targets: [String] = [
+        "HTTP", "TCP", "UDP", "GRPC", "H2PING", "TTL", "Args", "AliasNode", "AliasService", "OSService",
+    ]
+    private static let synonyms: [String: String] = [
+        "script": "Args", "command": "Args", "cmd": "Args", "exec": "Args", "url": "HTTP", "uri": "HTTP",
+        "https": "HTTP",
+    ]
+
+    /// For the definition of a service, with its sidecar.
+    public static func refuse(inService json: JSONValue) throws(JSONError) {
+        guard case .object(let written) = json else { return }
+        let fields = JSONFields(written, snake: true)
+        try self.refuse(inRegistration: json)
+        for check in (fields["Checks"]?.elements ?? []) + [fields["Check"] ?? .null] { try self.refuse(inCheck: check) }
+        guard case .object(let connect)? = fields["Connect"] else { return }
+        try self.refuse(inService: JSONFields(connect, snake: true)["SidecarService"] ?? .null)
+    }
+
+    /// For an object that may have `Check` and `Checks`.
+    public static func refuse(inRegistration json: JSONValue) throws(JSONError) {
+        guard case .object(let written) = json else { return }
+        let fields = JSONFields(written, snake: true)
+        if self.hasContent(fields["Check"]) || self.hasContent(fields["Checks"]) { return }
+        for (name, field) in self.named(written) where self.hasContent(field.value) {
+            guard
+                name.hasSuffix("check") || name.hasSuffix("checks") || Spelling.distance(name, "checks") <= 1
+                    || Spelling.distance(name, "check") <= 1
+            else { continue }
+            throw self.error(field, meant: field.value.elements.isEmpty ? "Check" : "Checks")
+        }
+    }
+
+    /// For the definition of a check. It passes if it has a target.
+    public static func refuse(inCheck json: JSONValue) throws(JSONError) {
+        guard case .object(let written) = json else { return }
+        let fields = JSONFields(written, snake: true)
+        let empty: [JSONValue?] = [nil, .string(""), .array([])]
+        if (self.targets + ["ScriptArgs"]).contains(where: { !empty.contains(fields[$0]) }) { return }
+        for (name, field) in self.named(written) where !field.value.isNull && !empty.contains(field.value) {
+            guard
+                let meant = self.synonyms[name]
+                    ?? self.targets.first(where: { Spelling.distance(name, $0.lowercased()) == 1 })
+            else { continue }
+            throw self.error(field, meant: meant)
+        }
+    }
+
+    /// The fields by their letters and digits in lower case.
+    private static func named(_ fields: [JSONValue.Field]) -> [(name: String, field: JSONValue.Field)] {
+        fields.filter { $0.name.utf8.count <= 64 }.map {
+            ($0.name.lowercased().filter { $0.isLetter || $0.isNumber }, $0)
+        }
+    }
+
+    private static func hasContent(_ value: JSONValue?) -> Bool {
+        if case .object(let fields)? = value { return !fields.isEmpty }
+        guard case .object? = value?.elements.first else { return false }
+        return true
+    }
+
+    private static func error(_ field: JSONValue.Field, meant: String) -> JSONError {
+        JSONError("json: unknown field \"\(field.name)\": did you mean \(meant)? The check would be dropped")
+    }
+}
