@@ -233,6 +233,13 @@ extension AgentLink: NodeAPI, RequestForwarder {
 
     public var newHistory: NewHistory? { self.state.withLock { $0.core.newHistory } }
 
+    /// Not nil for some minutes after the servers have gone back within their history.
+    public var rollback: (from: LogIndex, to: LogIndex)? {
+        self.state.withLock {
+            $0.core.newHistory?.doubtsIndexes(at: SystemClock.now()) == true ? $0.core.rollback : nil
+        }
+    }
+
     public func observeHistory(_ observer: @escaping @Sendable () -> Void) {
         self.observe { if $0 == .newHistory { observer() } }
     }

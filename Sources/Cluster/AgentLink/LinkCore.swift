@@ -66,6 +66,8 @@ public struct LinkCore: Sendable {
     public private(set) var isInCatalog: Bool = true
     public private(set) var isAway: Bool = false
     private(set) var newHistory: NewHistory?
+    /// Set if that history is the old one at an earlier index. No restore or recovery does that.
+    private(set) var rollback: (from: LogIndex, to: LogIndex)?
     private(set) var chosen: Chosen?
     /// Nil while the server in use works.
     var search: Search?
@@ -260,6 +262,8 @@ public struct LinkCore: Sendable {
             reported.history != nil && self.position.history != nil && reported.history != self.position.history
         if hasOtherID || (call.isFirst && reported.applied > .zero && reported.applied < call.seen) {
             self.directives += [.trace(.newHistory(from: self.position, to: reported)), .announce(.newHistory)]
+            let isSame: Bool = reported.history != nil && reported.history == self.position.history
+            self.rollback = isSame ? (call.seen, reported.applied) : nil
             // New servers may have no id yet. The old one stays, because a restore can come before the agent hears of theirs.
             (self.position.applied, self.newHistory) = (reported.applied, NewHistory(noticed: now))
             self.shownIndex = .zero

@@ -67,19 +67,24 @@ extension Server {
             "these servers replace those of the backup, which stop when they meet a node of this cluster")
     }
 
-    /// Asks those of the servers whose address no member has. It uses its own connections, so that no generation stops either side.
+    /// Asks those of the servers whose address no member has.
     func survey(replaced servers: [Member], _ gate: GenerationGate = GenerationGate()) async throws -> Survey {
         let members: [Member] = self.currentConfiguration.allMembers
         let addresses: Set<String> = Set(servers.map(\.address)).subtracting(members.map(\.address))
+        var survey: Survey = try await self.surveyUnnoticed(addresses, gate)
+        survey.servers.removeAll { members.map(\.id.rawValue).contains($0.id) }
+        return survey
+    }
+
+    /// Uses connections of its own, so that neither side stops for a generation or as a copy.
+    func surveyUnnoticed(_ addresses: Set<String>, _ gate: GenerationGate = GenerationGate()) async throws -> Survey {
         if addresses.isEmpty { return Survey() }
         let pool = try PeerPool(
             security: try TransportSecurity(self.security.credentials),
             local: LocalPeer(featureLevel: NodeProtocol.featureLevel, generations: gate),
             group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
         defer { pool.shutdown() }
-        var survey: Survey = await Survey(of: Array(addresses), through: pool)
-        survey.servers.removeAll { members.map(\.id.rawValue).contains($0.id) }
-        return survey
+        return await Survey(of: Array(addresses), through: pool)
     }
 
     /// True if the restore is only an exercise.

@@ -65,6 +65,7 @@ public final class Server: Sendable {
     /// The newest generation in the data directory when it was opened.
     let newestGenerationAtStart: Generation?
     let formerMembersAtStart: [NodeID]
+    let membersAtStart: [Member]
     public let lastIndexAtStart: LogIndex
 
     struct Life {
@@ -85,6 +86,8 @@ public final class Server: Sendable {
         var returned: [Member] = []
         /// The servers of a restored backup that lead a second cluster.
         var secondCluster: [Member] = []
+        /// The servers that lead a second cluster at their former addresses.
+        var oldMachines: [Member] = []
         var isOutlived: Bool = false
         var failedJobRounds: UInt64 = 0
         /// True while the data directory has a list of lost writes.
@@ -124,6 +127,7 @@ public final class Server: Sendable {
         self.joinAddresses = Mutex(settings.join)
         self.joinTerms = files.terms
         self.formerMembersAtStart = files.log.recovery.restored.formerMembers
+        self.membersAtStart = files.log.recovery.restored.newestConfiguration?.allMembers ?? []
         self.lastIndexAtStart = files.log.recovery.restored.lastIndex
         self.newestGenerationAtStart = files.generations.newest
         self.life = Mutex(Life(log: files.log))

@@ -12,18 +12,18 @@ public struct SelfCheck: Sendable {
     private let agent: LocalAgent
     private let proxies: @Sendable () async -> [ProxyStream]
     private let certificates: @Sendable () async -> [CertificateTimes]
-    private let slowed: @Sendable () async -> [Trouble]
+    private let others: @Sendable () async -> [Trouble]
 
     /// - Parameters:
     ///   - folder: the data directory.
     ///   - certificates: those of the node and of its services.
-    ///   - slowed: the callers that have met a limit.
+    ///   - others: those that other parts of the node have found.
     public init(
         folder: String, agent: LocalAgent, proxies: @escaping @Sendable () async -> [ProxyStream],
         certificates: @escaping @Sendable () async -> [CertificateTimes],
-        slowed: @escaping @Sendable () async -> [Trouble]
+        others: @escaping @Sendable () async -> [Trouble]
     ) {
-        self.slowed = slowed
+        self.others = others
         self.folder = folder
         self.agent = agent
         self.proxies = proxies
@@ -37,8 +37,8 @@ public struct SelfCheck: Sendable {
         let certificates: [Trouble] = await self.certificates().compactMap { Self.trouble(of: $0, state) }
         let sync: [Trouble] = await self.agent.syncTroubles()
         let proxies: [Trouble] = Self.troubles(of: await self.proxies(), state)
-        let slowed: [Trouble] = await self.slowed()
-        return ([disk].compactMap { $0 } + certificates + sync + proxies + slowed).bounded
+        let others: [Trouble] = await self.others()
+        return ([disk].compactMap { $0 } + certificates + sync + proxies + others).bounded
     }
 
     private static func trouble(ofDisk folder: String) -> Trouble? {

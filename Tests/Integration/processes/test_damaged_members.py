@@ -1,4 +1,4 @@
-# takes: 140 s
+# takes: 170 s
 """Servers that are no members any more start again, and could be a quorum."""
 
 import shutil
@@ -82,6 +82,55 @@ def test_replaced_machines_take_no_real_server_and_stop(cluster):
     eventually(lambda: all(server.logged("was removed from the cluster") for server in old))
     stays(lambda: real.get("/v1/kv/side?raw&stale") == 2 and not real.logged("the leader lacks writes"), seconds=8)
     assert cluster.agent().get("/v1/kv/side?raw") == 2
+
+
+def test_doctor_finds_the_old_machines_of_servers_that_have_moved(cluster):
+    cluster.expect("A second cluster with the same identity")
+    old, new = list(cluster.servers), [cluster.add("server") for _ in range(3)]
+    for node in (*old, cluster.agent()):
+        node.kill()
+    for before, after in zip(old, new, strict=True):
+        shutil.copytree(before.data, after.data)
+        after.config |= {"node_name": before.name, "retry_join": [f"{one.host}:{one.port('server')}" for one in new]}
+        after.start(wait=False)
+    eventually(
+        lambda: "".join(line for server in new for line in server.logged("the configuration has new addresses")),
+        lambda text: all(server.host in text for server in new),
+    )
+    for server in new:
+        eventually(lambda server=server: server.put("/v1/kv/moved"))
+        file = server.data / "former-addresses"
+        eventually(lambda file=file: file.exists() and len(file.read_text().splitlines()) == 3)
+    for server in new:
+        server.kill()
+    for server in new:
+        server.start(wait=False)
+    for server in new:
+        eventually(lambda server=server: server.get("/v1/kv/side"))
+    for server in old:
+        server.start(wait=False)
+    eventually(lambda: old[0].put("/v1/kv/side", 2))
+    found = doctor.finds(new[0], "node-copied", Summary="A second cluster")
+    assert found["Severity"] == "critical" and "systemctl stop serai" in found["Command"]
+    assert any(server.host in found["Command"] for server in old)
+    for server in old:
+        server.wipe()
+    eventually(lambda: all(one["Code"] != "node-copied" for one in doctor.ask(new[0])["Findings"]))
+    assert new[0].get("/v1/kv/side?raw") == 1
+
+
+def test_an_agent_reports_that_all_servers_have_gone_back(cluster):
+    for server in cluster.servers:
+        take_image(server)
+    for number in range(50):
+        eventually(lambda number=number: cluster.agent().put(f"/v1/kv/lost/{number}"))
+    # The agent hears of the index with its next lease.
+    time.sleep(4)
+    for server in cluster.servers:
+        server.kill()
+    for server in cluster.servers:
+        go_back(server)
+    doctor.finds(cluster.agent(), "writes-lost", cluster.agent(), Summary="has gone back from entry")
 
 
 def test_servers_that_have_left_found_no_cluster(cluster):

@@ -32,7 +32,8 @@ extension ServerSettings {
 
 extension Server {
     public var copyRemarks: Remarks {
-        Remarks(findings: Finding.refused(copies: self.identities.refusedCopies).map { [$0] } ?? [], notes: [])
+        let findings: [Finding?] = [self.findingOfOldMachines, .refused(copies: self.identities.refusedCopies)]
+        return Remarks(findings: findings.compactMap { $0 }, notes: [])
     }
 
     /// The `IdentityGuard.Search` of this server.

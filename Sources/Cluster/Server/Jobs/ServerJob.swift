@@ -73,6 +73,7 @@ extension Server: JobPorts {
             FormerServerCaller(server: self),
             RecoveryResponder(server: self),
             RemovalFinder(server: self),
+            OldMachineFinder(server: self),
             LeaveFinisher(server: self),
             LostWritesWatcher(server: self),
             RoundTripMeter(server: self),

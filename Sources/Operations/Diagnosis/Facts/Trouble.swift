@@ -24,6 +24,8 @@ public struct Trouble: Sendable, Equatable, Codable {
         case proxyRefused, proxyIncomplete, proxyAbsent
         /// The address of a server that a client agent can't call.
         case serverSilent
+        /// Nothing.
+        case serversWentBack
         /// A newer node has told it.
         case unknown
 

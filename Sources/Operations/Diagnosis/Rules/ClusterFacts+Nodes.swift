@@ -190,6 +190,11 @@ extension ClusterFacts {
                 remedy: "Start their Envoys. If they run, their logs say why they don't reach the agent's gRPC port. "
                     + Self.token("service:write for the proxy's service", in: "service.token"),
                 command: Shell.line("serai connect envoy -token-file service.token -proxy-id \(value: object)"))
+        case .serversWentBack:
+            Advice(
+                code: "writes-lost", headline: "The servers have lost acknowledged writes, as was seen on",
+                remedy: "Find out whether their disks were rolled back, or old machines run in place of newer ones. "
+                    + "Repeat the writes that you still need, above all deletions of tokens.")
         case .serverSilent, .unknown: nil
         }
     }

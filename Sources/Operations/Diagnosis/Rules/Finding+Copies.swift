@@ -17,7 +17,7 @@ extension Finding {
             "node-copied", .critical, subjects: [name],
             summary: "The cluster refuses this node, because another machine runs with the same data directory.",
             remedy:
-                "To replace that machine, stop it and restart this node. To run both, give this one a node_name of its own"
+                "If this machine is the real one, as after a move, stop the other and restart this node. To run both, give this one a node_name of its own"
                 + (isServer ? "" : " and a valid join token") + ", and run the command for a new identity.",
             command: steps.joined(separator: " && "))
     }
@@ -29,7 +29,9 @@ extension Finding {
             "node-copied", .warning, subjects: copies.map(\.name).unique,
             summary:
                 "The cluster has refused a copy of a running node: \(Words.list(copies.map { "\($0.name) at \($0.host)" })).",
-            remedy: "Switch the copy off, or give it an identity of its own. Its log has the command for that.",
+            remedy:
+                "Switch the copy off, or give it an identity of its own. Its log has the command for that. If the node has moved "
+                + "there, the refused machine has the newer data: stop the old one, and restart the refused one.",
             command: Words.command(Words.showLog, on: copies.map(\.host)))
     }
 

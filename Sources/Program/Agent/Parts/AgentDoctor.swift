@@ -9,6 +9,7 @@ import Fairness
 import LocalAgent
 import MeshCA
 import Server
+import Units
 
 extension Server: ExaminedServer {}
 extension AgentLink: ServerCalling {}
@@ -25,7 +26,7 @@ struct AgentDoctor: Sendable {
         let check: SelfCheck = SelfCheck(
             folder: node.configuration.dataDirectory, agent: local, proxies: { await mesh.proxies() },
             certificates: { await mesh.otherCertificates() + mesh.certificates.manager.certificates() },
-            slowed: { await Self.slowedCallers(node.accounts, callers) })
+            others: { await Self.slowedCallers(node.accounts, callers) + Self.rollback(seenBy: node.role) })
         switch node.role {
         case .server(let server):
             // The rules of the server's features, one on each line.
@@ -50,6 +51,11 @@ struct AgentDoctor: Sendable {
             self.gatherer = Gatherer(link, check: check, examiner: nil)
             self.work = { await sender.run() }
         }
+    }
+
+    private static func rollback(seenBy role: NodeRole) -> [Trouble] {
+        guard case .agent(let link) = role, let (from, to) = link.rollback else { return [] }
+        return [Trouble(.serversWentBack, "", "their log has gone back from entry \(from) to \(to), without a restore")]
     }
 
     private static func slowedCallers(_ accounts: Accounts, _ callers: any CallerDirectory) async -> [Trouble] {
