@@ -60,6 +60,9 @@ def test_a_server_with_lost_writes_serves_none_of_them_and_lists_them(cluster, f
     assert alone.ask("/v1/kv/early/?keys&stale").status == 404 and list(alone.data.glob("raft.left-*/raft.db"))
     listed = advice.follow(cluster, cluster.agent(), doctor.finds(cluster.agent(), "writes-lost", alone))
     assert "kvPut colour" in listed and "kvPut early/19" in listed and listed.count(token) == 2
+    # An agent that has seen the lost writes warns of them too, for 15 minutes or until it restarts.
+    cluster.agent().kill()
+    cluster.agent().start()
     doctor.is_well(cluster.agent())
 
 
