@@ -93,10 +93,13 @@ def test_an_operator_chooses_when_no_past_has_a_quorum(own):
     alone, rolled_back, lost = split(own, elect)
     lost.kill()
     alone.send(signal.SIGCONT)
-    eventually(lambda: alone.logged("the leader lacks writes"))
-    assert alone.ask("/v1/health/service/web?stale").status == 500
-    assert "raft recover" in doctor.finds(rolled_back, "writes-lost", alone)["Remedy"]
-    alone.kill()
-    eventually(lambda: not rolled_back.get("/v1/status/leader"))
+    # Both pasts have skipped a random number of terms. The one with the later term contradicts the other.
+    (contradicted,) = eventually(lambda: [one for one in (alone, rolled_back) if one.logged("the leader lacks writes")])
+    assert contradicted.ask("/v1/health/service/web?stale").status == 500
+    other = rolled_back if contradicted is alone else alone
+    assert "raft recover" in doctor.finds(other, "writes-lost", contradicted)["Remedy"]
+    for server in (alone, rolled_back):
+        server.kill()
     run(SERAI, "operator", "raft", "recover", "-data-dir", rolled_back.data, "-allow-data-loss")
+    rolled_back.start()
     assert eventually(lambda: rolled_back.get("/v1/catalog/service/web"))[0]["ServicePort"] == 1
