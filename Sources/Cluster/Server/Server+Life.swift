@@ -55,10 +55,7 @@ extension Server {
                     let (ledger, hasLeader): (Ledger?, Bool) = loop.published.withLock { published in
                         if published.pardoned == identity.nodeID { return (nil, false) }
                         if published.isRevoked(identity.nodeID) {
-                            // Only an applied entry of the leader's term shows that the leader continues this server's past.
-                            let isCurrent: Bool = published.registry.appliedTerm == published.term
-                            let isLed: Bool = published.leader != nil && published.halted == nil
-                            return (Ledger(published.registry), isLed && isCurrent)
+                            return (Ledger(published.registry), published.leaderStanding.outlivesRemoved)
                         }
                         return (published.isReady ? nil : unapplied, false)
                     }

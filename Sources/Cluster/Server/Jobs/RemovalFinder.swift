@@ -12,24 +12,27 @@ import Units
 /// Old images of removed servers can be a quorum by their own logs. Their leader halts when a server of the real cluster refuses it.
 struct RemovalFinder: RepeatedJob {
     let server: Server
-    /// The rounds in a row with such a refusal. A server that wakes from a lost past believes in its old leader for a moment.
-    var rounds: Int = 0
+    var rounds = OutlivedRounds()
 
     mutating func work() async {
-        let before: Int = exchange(&self.rounds, with: 0)
-        guard self.server.isLeader, self.server.isRunning else { return }
+        let isOutlived: Bool = await self.leadsAndIsOutlived()
+        guard self.rounds.note(isOutlived: isOutlived) else { return }
+        self.server.life.withLock { $0.isOutlived = true }
+        self.server.halt("this server was removed from the cluster")
+        self.server.logger.error("\(self.server.findingAsOutlived.logLine)")
+    }
+
+    private func leadsAndIsOutlived() async -> Bool {
+        guard self.server.isLeader, self.server.isRunning else { return false }
         for member in self.server.currentConfiguration.allMembers
         where member.id != self.server.nodeID && !self.server.isConnected(to: member.id) {
             guard await self.isOutlived(at: member.address), self.server.isLeader,
                 // A leader that the others have just removed has no quorum.
                 (try? await self.server.view(.consistent, timeout: .seconds(1))) != nil
             else { continue }
-            self.rounds = before + 1
-            guard self.rounds >= 3 else { return }
-            self.server.life.withLock { $0.isOutlived = true }
-            self.server.halt("this server was removed from the cluster")
-            return self.server.logger.error("\(self.server.findingAsOutlived.logLine)")
+            return true
         }
+        return false
     }
 
     private func isOutlived(at address: String) async -> Bool {

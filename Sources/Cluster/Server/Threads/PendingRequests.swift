@@ -54,6 +54,12 @@ public struct Published: Sendable {
 
     var leaderMember: Member? { self.leader.flatMap { self.configuration.member($0) } }
 
+    var leaderStanding: LeaderStanding {
+        LeaderStanding(
+            hasLeader: self.leader != nil, isHalted: self.halted != nil, term: self.term,
+            appliedTerm: self.registry.appliedTerm)
+    }
+
     /// A snapshot may be from between a shut-out and its undoing. The log, which is not applied yet, then has that server as a voter.
     public func isRevoked(_ id: NodeID) -> Bool {
         self.registry.isRevoked(id) && (self.isReady || !self.configuration.isVoter(id))
