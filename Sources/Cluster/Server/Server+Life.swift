@@ -81,7 +81,9 @@ extension Server {
                 own: files.log.isEmpty ? nil : files.generations.own, newest: files.generations.newest,
                 follows: files.log.isEmpty,
                 historyBegan: { loop.published.withLock { $0.registry.historyBegan(ofCluster: cluster) } })
-            let identities = IdentityGuard(host: settings.advertiseAddress, advice: settings.findingAsCopy.logLine)
+            let identities = IdentityGuard(
+                host: settings.advertiseAddress, advice: settings.findingAsCopy.logLine,
+                hasLeader: { loop.published.withLock { $0.leaderStanding.isLed } })
             let pool = try PeerPool(
                 security: security, local: Self.localPeer(settings, generations, identities),
                 group: settings.clusterLoops ?? group,

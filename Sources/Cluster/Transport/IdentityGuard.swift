@@ -10,6 +10,8 @@ import Units
 /// Of two processes with one node id, the *senior* is the one that a peer has accepted first. A server refuses the junior only if the
 /// senior answers a ping after the junior's greeting. So a node that has restarted or moved is never taken for a copy. A refused
 /// process stays out until it ends. Otherwise it would take over at the next restart of its original.
+///
+/// A server without a leader may have been removed, and an agent can't know that. So such a server only sends an agent to another one.
 public final class IdentityGuard: Sendable {
     /// Asks the other servers for `original(of:)`.
     public typealias Search = @Sendable (PeerOriginalQuestion) async -> String?
@@ -62,10 +64,17 @@ public final class IdentityGuard: Sendable {
     private let id: UInt64 = .random(in: 1 ... .max)
     private let host: String
     let advice: String
+    private let hasLeader: @Sendable () -> Bool
     private let state: Mutex<State> = Mutex(State())
 
-    /// - Parameter advice: what this process logs if it is a copy.
-    public init(host: String, advice: String) { (self.host, self.advice) = (host, advice) }
+    /// - Parameters:
+    ///   - advice: what this process logs if it is a copy.
+    ///   - hasLeader: only a server is asked.
+    public init(host: String, advice: String, hasLeader: @escaping @Sendable () -> Bool = { true }) {
+        self.host = host
+        self.advice = advice
+        self.hasLeader = hasLeader
+    }
 
     private static func milliseconds(since time: NIODeadline) -> UInt64 {
         UInt64(clamping: (.now() - time).nanoseconds / 1_000_000) + 1
@@ -198,6 +207,12 @@ public final class IdentityGuard: Sendable {
     }
 
     private func refusal(of copy: Connection, original host: String) -> NodeRefusal {
+        if copy.node.role == .agent, !self.hasLeader() {
+            return NodeRefusal(
+                .unable,
+                "this server has no leader, and \(copy.node.name) at \(copy.process.host) may be a copy of the node at \(host)"
+            )
+        }
         self.state.withLock { state in
             state.copies = state.copies.filter { $0.process.id != copy.process.id }.suffix(Self.copiesMax - 1) + [copy]
         }

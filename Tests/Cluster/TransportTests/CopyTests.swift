@@ -48,4 +48,27 @@ import Transport
         for client in clients { client.pool.shutdown() }
         await server.stop()
     }
+
+    @Test(arguments: [false, true]) func onlyAServerWithALeaderStopsAnAgentForGood(hasLeader: Bool) async throws {
+        let cluster = try TestCluster()
+        let credentials = try cluster.credentials(.agent, "node", 2)
+        // On a busy machine, the senior may miss its ping. Then nobody is refused.
+        for _ in 0..<10 {
+            let identities = IdentityGuard(host: "host", advice: "", hasLeader: { hasLeader })
+            let server = try await TestServer(cluster, identities: identities)
+            let other = try await TestServer(cluster, id: 3, identities: self.process())
+            let senior = try TestClient(credentials, identities: self.process())
+            let junior = try TestClient(credentials, identities: self.process())
+            #expect(await self.isAccepted(senior, by: server))
+            let hasTakenOver: Bool = await self.isAccepted(junior, by: server)
+            let goesOn: Bool = await self.isAccepted(junior, by: other)
+            for client in [senior, junior] { client.pool.shutdown() }
+            await server.stop()
+            await other.stop()
+            if hasTakenOver { continue }
+            #expect(goesOn != hasLeader)
+            return
+        }
+        Issue.record("the junior was never refused")
+    }
 }
