@@ -3,6 +3,7 @@
 
 import json
 import re
+import shlex
 import shutil
 
 import advice
@@ -104,6 +105,8 @@ def test_the_printed_way_back_brings_the_lost_servers_writes_back(folder):
         said = run(SERAI, "operator", "raft", "rejoin", "-data-dir", others[0].data).stdout
         others[0].start()
         eventually(survivor.voters, lambda names: len(names) == 2)
+        shows_writes = shlex.split(re.search(r"serai (debug log .*)", said)[1])
+        assert "kvPut order" in run(SERAI, *shows_writes, check=False).stdout
 
         assert "Stop the server first" in run("sh", "-c", report["WayBack"], check=False).stdout
         for node in cluster.nodes:

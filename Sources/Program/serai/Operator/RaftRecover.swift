@@ -218,6 +218,8 @@ struct RaftRejoin: AsyncParsableCommand {
             \(server.isRunning ? "The server joins the cluster now." : "Start the server: it joins the cluster.") \
             serai operator raft list-peers shows when it votes.
             Its old log is in \(path). Remove that folder when you no longer need it.
+            It may have writes that the cluster has lost. This shows its last 20 entries, and with -from INDEX earlier ones:
+              \(Shell.line("serai debug log -data-dir \(path: path)"))
             To go back, first undo the recovery. Then stop this server, and run:
               \(RecoveryReport.wayBack(to: path, in: self.directory))
             """)
