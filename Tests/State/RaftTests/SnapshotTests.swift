@@ -226,4 +226,31 @@ import Units
             })
         #expect(stage[2].lastIndex == LogIndex(3))
     }
+
+    @Test func theGapsThatASnapshotCoversAreSentBeforeIt() {
+        let stage = Stage()
+        // Entries 4 and 7 skip terms, and entry 6 does not.
+        for id: UInt64 in 1...2 {
+            stage.start(id, Stage.Disk(Stage.voters([1, 2, 3]), terms: [1, 1, 50, 50, 51, 90]))
+        }
+        stage.start(3, Stage.Disk(Stage.voters([1, 2, 3])))
+        stage.isolated = [3]
+        stage.elect(1)
+        stage.takeSnapshot(1)
+        stage.isolated = []
+        var sent: [String] = []
+        for _ in 0..<100 {
+            if stage.mail.isEmpty { stage.timeout(1) }
+            for message in stage.mail where message.to == NodeID(3) {
+                if case .append(let append) = message.body {
+                    sent.append("\(append.previousIndex.rawValue) of term \(append.previousTerm.rawValue)")
+                }
+                if case .snapshotChunk = message.body { sent.append("chunk") }
+            }
+            stage.deliver()
+        }
+        let before: [String] = Array(sent.prefix(while: { $0 != "chunk" }).suffix(2))
+        #expect(before == ["4 of term 50", "7 of term 90"])
+        #expect(stage[3].firstIndex == LogIndex(9))
+    }
 }
