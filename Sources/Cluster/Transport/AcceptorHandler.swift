@@ -54,7 +54,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     private var carriesLease: Bool = false
     private var isSecured = false
     private var hasAskedToReconnect = false
-    private var joinRequests = 0
+    var joinRequests = 0
     /// The generation of the peer, and the version of the gate that has last accepted it.
     private var accepted: (claim: GenerationGate.Claim, version: UInt64)?
     /// This server's generation at the greeting. The peer hears of a later one in its next greeting.
@@ -309,38 +309,6 @@ final class AcceptorHandler: ChannelInboundHandler {
         }
     }
 
-    private static let joinRequestsMax = 4
-
-    private func asked(_ frame: PeerFrame, _ context: ChannelHandlerContext) {
-        guard case .request(let request) = frame.kind, case .signCertificate(let signing) = request.kind,
-            frame.call != 0
-        else {
-            self.turnAway("a node without a certificate may only request one", context)
-            return
-        }
-        self.joinRequests += 1
-        guard self.joinRequests <= Self.joinRequestsMax else {
-            self.turnAway("too many requests", context)
-            return
-        }
-        let handler = self.surroundings.handler
-        let address = context.remoteAddress?.ipAddress ?? ""
-        let (isJWT, loop) = (JoinJWT(signing.token) != nil, context.eventLoop)
-        let bound = NIOLoopBound(self, eventLoop: loop)
-        self.start(frame.call, context) {
-            let response = await handler.sign(signing, from: address)
-            // An agent ends at any error in the answer to its join token. It tries again if it is turned away.
-            if response.failureKind == .unavailable, !isJWT {
-                _ = try? await loop.submit { bound.value.putOff(response.error) }.get()
-            }
-            return response
-        }
-    }
-
-    private func putOff(_ reason: String) {
-        if let context = self.context { self.turnAway(reason, .unable, context, isRepeated: true) }
-    }
-
     // MARK: From a known peer
 
     private func received(_ frame: PeerFrame, from peer: RemotePeer, _ context: ChannelHandlerContext) {
@@ -426,7 +394,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         }
     }
 
-    private func start(
+    func start(
         _ call: UInt64, _ context: ChannelHandlerContext, _ answer: @escaping @Sendable () async -> PeerResponse
     ) {
         guard self.admit(call, context), let replies = self.replies else { return }
@@ -477,7 +445,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.liveness.write(buffer, to: context, promise: promise)
     }
 
-    private func turnAway(_ reason: String, _ context: ChannelHandlerContext, isRepeated: Bool = false) {
+    func turnAway(_ reason: String, _ context: ChannelHandlerContext, isRepeated: Bool = false) {
         self.turnAway(reason, .other, context, isRepeated: isRepeated)
     }
 
@@ -488,7 +456,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     }
 
     /// Tells the peer the reason and closes the connection. Later frames from the peer are ignored.
-    private func turnAway(
+    func turnAway(
         _ reason: String, _ code: RefusalCode, _ context: ChannelHandlerContext, isRepeated: Bool = false
     ) {
         if self.isClosed { return }
