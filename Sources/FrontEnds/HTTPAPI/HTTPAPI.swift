@@ -45,6 +45,7 @@ public final class HTTPAPI: Sendable {
     public let accounts: Accounts
     public let rateLimiter: RateLimiter
     let limitWarnings = Rarely()
+    let levelWarnings = Rarely()
     /// The requests that wait here for a change.
     let waits: Quota
     /// The connections and streams whose request has left the fast paths, and may wait here or at a server.

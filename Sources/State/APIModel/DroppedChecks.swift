@@ -17,6 +17,12 @@ public enum DroppedChecks {
         guard case .object(let written) = json else { return }
         let fields = JSONFields(written, snake: true)
         try self.refuse(inRegistration: json)
+        if !self.hasContent(fields["Check"]), !self.hasContent(fields["Checks"]) {
+            for name in fields["Interval"] == nil ? ["TTL"] : self.targets {
+                guard case .string(let text)? = fields[name], !text.isEmpty else { continue }
+                throw JSONError("json: unknown field \"\(name)\": put it into Check. The check would be dropped")
+            }
+        }
         for check in (fields["Checks"]?.elements ?? []) + [fields["Check"] ?? .null] { try self.refuse(inCheck: check) }
         guard case .object(let connect)? = fields["Connect"] else { return }
         try self.refuse(inService: JSONFields(connect, snake: true)["SidecarService"] ?? .null)
@@ -25,14 +31,38 @@ public enum DroppedChecks {
     /// For an object that may have `Check` and `Checks`.
     public static func refuse(inRegistration json: JSONValue) throws(JSONError) {
         guard case .object(let written) = json else { return }
-        let fields = JSONFields(written, snake: true)
-        if self.hasContent(fields["Check"]) || self.hasContent(fields["Checks"]) { return }
-        for (name, field) in self.named(written) where self.hasContent(field.value) {
+        let others: [JSONValue.Field] = written.filter {
+            self.hasContent($0.value) && !["check", "checks"].contains($0.name.asciiLowercased)
+        }
+        for (name, field) in self.named(others) {
             guard
                 name.hasSuffix("check") || name.hasSuffix("checks") || Spelling.distance(name, "checks") <= 1
                     || Spelling.distance(name, "check") <= 1
             else { continue }
             throw self.error(field, meant: field.value.elements.isEmpty ? "Check" : "Checks")
+        }
+    }
+
+    /// For the `Service` of a registration in the catalog.
+    public static func refuse(inCatalogService json: JSONValue) throws(JSONError) {
+        guard case .object(let written) = json else { return }
+        for name in ["Check", "Checks"] where self.hasContent(JSONFields(written)[name]) {
+            throw JSONError("json: unknown field \"\(name)\": put it beside Service. The check would be dropped")
+        }
+    }
+
+    /// For a new session. Without its checks, its locks would outlast their failure.
+    public static func refuse(inSession json: JSONValue) throws(JSONError) {
+        guard case .object(let written) = json else { return }
+        let known: [String] = ["Checks", "NodeChecks", "ServiceChecks"]
+        // A session has the node's own check anyway.
+        let others: [JSONValue.Field] = written.filter { field in
+            field.value.elements.contains { $0 != .string("serfHealth") }
+                && !known.contains { $0.asciiLowercased == field.name.asciiLowercased }
+        }
+        for (name, field) in self.named(others) {
+            guard let meant = known.first(where: { Spelling.distance(name, $0.asciiLowercased) <= 2 }) else { continue }
+            throw self.error(field, meant: meant)
         }
     }
 

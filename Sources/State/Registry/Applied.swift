@@ -45,6 +45,8 @@ struct ApplyContext {
     /// How much of the limit of `CheckCopies` this entry has used.
     var copiedBytes = 0
     var changes: [Change] = []
+    /// The sessions that were created or have ended, until their checks have followed.
+    var sessionEvents: [(session: Session, isAlive: Bool)] = []
     /// The keys of the nodes whose services all have this entry's index already. A service that comes later gets it, too.
     var bumpedNodes: Set<ByteKey> = []
     /// The last node whose checks were touched, with its key.

@@ -193,7 +193,17 @@ extension Registry {
         self.bumpService(service.name, &context)
         guard let existing else { return }
         if !sameFolded(existing.name, service.name) { self.instanceLeft(existing.name, &context) }
-        if existing.name != service.name || existing.tags != service.tags { self.retagChecks(of: service, &context) }
+        if existing.name != service.name || existing.tags != service.tags
+            || self.moves(existing, to: service.address, service.port)
+        {
+            self.retagChecks(of: service, &context)
+        }
+    }
+
+    /// Fabio waits only on the list of all checks. So they get a new index when their instance gets another address or port.
+    func moves(_ stored: ServiceInstance, to address: String, _ port: UInt32) -> Bool {
+        self.featureLevel >= Self.followingChecksLevel
+            && (stored.port != port || !stored.address.utf8.elementsEqual(address.utf8))
     }
 
     /// Copies the service's new name and tags to its checks.
@@ -341,6 +351,8 @@ extension Registry {
         let earlier = self.checks.get(key)
         self.checks.set(key, check.pooled())
         self.agentCount += (check.id == Self.agentCheckID ? 1 : 0) - (earlier?.id == Self.agentCheckID ? 1 : 0)
+        if let group = earlier?.followedSessions { self.checksBySession.remove(key, from: group) }
+        if let group = check.followedSessions { self.checksBySession.insert(self.checks.storedKey(key), into: group) }
         let isMoved = !(earlier.map { sameFolded($0.serviceID, check.serviceID) } ?? false)
         if earlier?.status == check.status, !isMoved { return }
         let stored = self.checks.storedKey(key)
@@ -360,6 +372,7 @@ extension Registry {
     mutating func unloadCheck(_ key: ByteKey) -> HealthCheck? {
         guard let check = self.checks.remove(key) else { return nil }
         if check.id == Self.agentCheckID { self.agentCount -= 1 }
+        if let group = check.followedSessions { self.checksBySession.remove(key, from: group) }
         self.checksByStatus.removeExisting(key, from: check.status.key)
         self.checksByService.removeExisting(key, from: onNodeKey(check.node, check.serviceID))
         return check

@@ -15,7 +15,8 @@ extension Registry {
         case .txn(let txn)?: Self.sum(txn.ops, limit) { self.cost(of: $0, $1) }
         case .batch(let batch)?: Self.sum(batch.commands, limit) { self.cost(of: $0, upTo: $1) }
         case .register(let register)?: self.cost(of: register, limit)
-        case .kvPut?, .kvDelete?, .sessionCreate?, .sessionDestroy?, .deregister?, .stateHash?, .restoreBegin?,
+        case .sessionCreate(let create)?: self.cost(of: create, limit)
+        case .kvPut?, .kvDelete?, .sessionDestroy?, .deregister?, .stateHash?, .restoreBegin?,
             .restoreChunk?, .restoreCommit?, .setFeatureLevel?, .revokeNode?, .documentPut?, .documentDelete?, .copy?,
             nil:
             0
@@ -37,6 +38,12 @@ extension Registry {
             cost += self.rows(on: register.node, limit)
         }
         return cost
+    }
+
+    /// A session pays for its end, too. Both change its checks, and so the indexes of the node's services.
+    private func cost(of create: LogSessionCreate, _ limit: Int) -> Int {
+        let checks: Int = self.checkCount(following: create.name, on: create.node, upTo: limit)
+        return checks == 0 ? 0 : 2 * (checks + self.services.rows.count(below: onNodePrefix(create.node), limit))
     }
 
     private func cost(of operation: LogTxnOp, _ limit: Int) -> Int {
@@ -79,7 +86,10 @@ extension Registry {
 
     private func costOfRetagging(_ service: LogService, on node: String, _ limit: Int) -> Int {
         let key: ByteKey = Self.key(of: service, on: node)
-        guard let stored = self.services.get(key), stored.name != service.name || stored.tags != service.tags else {
+        guard let stored = self.services.get(key),
+            stored.name != service.name || stored.tags != service.tags
+                || self.moves(stored, to: service.address, service.port)
+        else {
             return 0
         }
         let copy: Int = CheckCopies.size(name: service.name, tags: service.tags)

@@ -151,6 +151,7 @@ extension Registry {
         self.checks = restored.checks
         self.checksByStatus = restored.checksByStatus
         self.checksByService = restored.checksByService
+        self.checksBySession = restored.checksBySession
         self.agentCount = restored.agentCount
         self.documents = restored.documents
         self.mentions = restored.mentions

@@ -17,11 +17,14 @@ extension Registry {
             guard let check = self.checks.get(checkKey(session.node, id)) else {
                 throw .invalid("Missing check '\(id)' registration")
             }
-            if check.status == .critical { throw .invalid("Check '\(id)' is in critical state") }
+            if check.status == .critical, !self.awaitsSession(check) {
+                throw .invalid("Check '\(id)' is in critical state")
+            }
         }
         self.loadSession(session)
         self.tableIndexes.sessions = context.index
         context.touch(.sessions, ByteKey(session.id))
+        self.noteSession(session, isAlive: true, &context)
         return session.id
     }
 
@@ -31,6 +34,7 @@ extension Registry {
         guard let session = self.unloadSession(id) else { return }
         self.tableIndexes.sessions = context.index
         context.touch(.sessions, ByteKey(id))
+        self.noteSession(session, isAlive: false, &context)
 
         var held: [ByteKey] = []
         self.heldKeys.forEach(prefix: heldPrefix(id)) { _, key in

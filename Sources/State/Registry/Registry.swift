@@ -45,6 +45,8 @@ public struct Registry: Sendable {
     var checksByStatus = GroupIndex()
     /// The groups are the keys of the services. The checks of a node itself have the service id "".
     var checksByService = GroupIndex()
+    /// The checks of the type `session`, by node and the name of their session.
+    var checksBySession = GroupIndex()
     /// The number of nodes that have the check of an agent.
     var agentCount: Int = 0
 
@@ -211,7 +213,9 @@ extension Registry {
     ) throws(RegistryError) -> LogResult {
         let progress = context.progress
         do {
-            return try self.dispatch(kind, &context)
+            let result: LogResult = try self.dispatch(kind, &context)
+            if !context.sessionEvents.isEmpty { try self.followSessions(&context) }
+            return result
         } catch {
             switch error {
             case .refused(let kind, let text):

@@ -38,6 +38,7 @@ enum CatalogHandlers {
         command.register = register
         // The leader refuses this too, but only after the rights of each check were looked at.
         if register.checks.count > 16, let reason = Registry().refusal(of: command) { throw APIError(400, reason) }
+        try await api.prepareSessionChecks(for: command, request)
         guard register.skipNodeUpdate, register.node.address.isEmpty,
             request.caller.permits(.write(.node, register.node.name))
         else {
@@ -104,7 +105,8 @@ enum CatalogHandlers {
             checks.append(try LogCheck(check))
         }
         register.checks = checks
-        if checks.isEmpty { try DroppedChecks.refuse(inRegistration: json) }
+        try DroppedChecks.refuse(inRegistration: json)
+        if checks.isEmpty { try DroppedChecks.refuse(inCatalogService: fields["Service"] ?? .null) }
         return register
     }
 
@@ -142,7 +144,8 @@ enum CatalogHandlers {
             deregister.checkID = try fields.string("CheckID")
             datacenter = try fields.string("Datacenter")
             if deregister.serviceID.isEmpty, deregister.checkID.isEmpty {
-                try NodeRemovalGuard.check(json, node: deregister.node)
+                try NodeRemovalGuard.check(
+                    json, node: deregister.node, id: api.newestState?.node(named: deregister.node).value?.id)
             }
             return deregister
         }

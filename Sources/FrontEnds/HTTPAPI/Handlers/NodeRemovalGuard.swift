@@ -3,7 +3,8 @@ import Units
 
 /// A deregistration without `ServiceID` and `CheckID` removes a whole node. So a field that was meant as one of them is an error.
 enum NodeRemovalGuard {
-    static func check(_ body: JSONValue, node: String) throws(JSONError) {
+    /// - Parameter id: that of the stored node. Nil if there is none.
+    static func check(_ body: JSONValue, node: String, id: String?) throws(JSONError) {
         guard case .object(let fields) = body else { return }
         let empty: [JSONValue] = [.null, .string(""), .array([]), .object([])]
         let hasAddress: Bool = JSONFields(fields).has("Address")
@@ -12,7 +13,7 @@ enum NodeRemovalGuard {
             if case .string(let text) = field.value {
                 // Some scripts send a whole row of the list of nodes.
                 let isNodeID: Bool =
-                    name == "id" && hasAddress && text.split(separator: "-").map(\.count) == [8, 4, 4, 4, 12]
+                    name == "id" && (id.map { $0.asciiLowercased == text.asciiLowercased } ?? hasAddress)
                 if isNodeID || name == "name" && text == node { continue }
             }
             guard let meant = self.field(meantBy: name) else { continue }
@@ -26,7 +27,8 @@ enum NodeRemovalGuard {
             name.contains(word) || abs(name.count - word.count - 2) <= 2 && Spelling.distance(name, word + "id") <= 2
         }
         if resembles("check") { return "CheckID" }
-        return resembles("service") || ["id", "name", "svc", "svcid", "instance", "instanceid"].contains(name)
+        return resembles("service")
+            || ["id", "name", "sid", "svc", "svcid", "svcname", "instance", "instanceid", "instancename"].contains(name)
             ? "ServiceID" : nil
     }
 }

@@ -1,3 +1,4 @@
+import APIModel
 import AccessPolicy
 import CatalogFilters
 import ClusterAPI
@@ -21,6 +22,7 @@ enum SessionHandlers {
         create.id = randomUUID(api.surroundings)
         var command = LogCommand()
         command.kind = .sessionCreate(create)
+        try await api.prepareSessionChecks(for: command, request)
         let result = try await api.propose(command, request)
         guard case .sessionID(let id)? = result.kind else {
             throw APIError(500, "the servers returned an unexpected result for the session")
@@ -36,6 +38,7 @@ enum SessionHandlers {
         var create = try request.decode { json throws(JSONError) in
             let fields = try JSONFields(json, type: "structs.Session")
             try fields.refuseEnterpriseFields(tellingWhy: true)
+            try DroppedChecks.refuse(inSession: json)
             isNameless = fields["Node"] == .string("")
             if let value = fields["Behavior"] {
                 guard case .string(let text) = value else {
