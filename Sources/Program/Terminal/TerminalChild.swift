@@ -44,7 +44,15 @@ public struct TerminalChild: Sendable {
     /// Sends a signal to the command and its child processes.
     public func send(_ signal: Int32) { self.process.send(signal) }
 
-    public func undoTerminalStop() { self.process.undoTerminalStop() }
+    public func undoTerminalStop() -> Bool { self.process.undoTerminalStop() }
+
+    /// True while a process of the command's group runs. `kill` would count zombies too, but these have no `exe` (proc(5)).
+    public var hasRunningProcess: Bool {
+        let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
+        return names.compactMap { pid_t($0) }.contains {
+            getpgid($0) == self.id && (access("/proc/\($0)/exe", F_OK) == 0 || errno != ENOENT)
+        }
+    }
 
     /// Calls `body` when the command has ended. `collect` is still necessary.
     public func whenEnded(_ body: @escaping @Sendable () -> Void) {

@@ -43,10 +43,14 @@ public final class ChildProcess: Sendable {
     public func waitForEnd() { while !self.look(0) {} }
 
     /// Continues the program if Ctrl-Z has stopped it. Other stops are on purpose.
-    public func undoTerminalStop() {
+    /// - Returns: true if it was stopped because it has used a terminal that it does not control.
+    public func undoTerminalStop() -> Bool {
         var found: siginfo_t = siginfo_t()
-        guard waitid(P_PID, id_t(self.id), &found, WSTOPPED | WNOHANG) == 0, found.si_signo == SIGCHLD else { return }
+        guard waitid(P_PID, id_t(self.id), &found, WSTOPPED | WNOHANG) == 0, found.si_signo == SIGCHLD else {
+            return false
+        }
         if found._sifields._sigchld.si_status == SIGTSTP { self.send(SIGCONT) }
+        return [SIGTTIN, SIGTTOU].contains(found._sifields._sigchld.si_status)
     }
 
     private func look(_ options: CInt) -> Bool {

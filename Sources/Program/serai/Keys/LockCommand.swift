@@ -259,8 +259,15 @@ final class LockedRun {
         child.whenEnded { events.yield(.childEnded) }
         var loss: String?
         var isEnding = false
+        var isKilled: Bool = false
         while let event = await self.next() {
             switch event {
+            // A shell ends at once, while its children may still clean up. They need the lock for that.
+            case .childEnded where isEnding && loss == nil && !isKilled && child.hasRunningProcess:
+                self.spawn {
+                    try? await Task.sleep(for: .milliseconds(50))
+                    events.yield(.childEnded)
+                }
             case .childEnded:
                 // After a loss, processes that the child started must not continue without the lock. Otherwise they may
                 // keep running.
@@ -283,6 +290,7 @@ final class LockedRun {
                 isEnding = true
             case .due(let signal):
                 if signal == SIGKILL {
+                    isKilled = true
                     self.command.tell("Child did not exit after grace period of \(LockedChild.grace)s")
                     self.command.tell("Killing child pid \(child.id)")
                 }
@@ -297,6 +305,8 @@ final class LockedRun {
     private func end(_ child: TerminalChild, by signal: Int32, again: Bool) {
         self.command.tell("Terminating child pid \(child.id)")
         child.send(signal)
+        // A stopped process handles no signal.
+        child.send(SIGCONT)
         if again { return }
         let events = self.events
         if signal != SIGTERM {

@@ -16,12 +16,19 @@ final class LockedChild {
         signal(SIGTSTP, SIG_IGN)
         self.sources =
             [SIGUSR1, SIGUSR2].map { number in SignalSource(number, on: .global()) { child.send(number) } }
-            + [SignalSource(SIGCHLD, on: .global()) { child.undoTerminalStop() }]
+            + [SignalSource(SIGCHLD, on: .global()) { Self.handleStop(of: child) }]
+        Self.handleStop(of: child)
         do {
             self.groupGuard = try GroupGuard(of: child.id)
         } catch {
             Output.error("Warning: the command would go on if this process is killed: \(error)")
         }
+    }
+
+    private static func handleStop(of child: TerminalChild) {
+        guard child.undoTerminalStop() else { return }
+        Output.error(
+            "Warning: the command waits for the terminal, and keeps the lock. Press Ctrl-C, and add -pass-stdin")
     }
 
     /// Call it when the command has ended, before it is collected.
