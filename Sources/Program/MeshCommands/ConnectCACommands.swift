@@ -70,7 +70,7 @@ struct ConnectCARoots: AsyncParsableCommand {
         let client = try self.api.client()
         if self.pem {
             let answer = try await client.demand(.GET, path, query: [("pem", "true")], failing: failing)
-            return Output.line(answer.text)
+            return self.api.show(answer.text, orAs: "PEM", answer.text)
         }
         let answer = try await client.demand(.GET, path, query: Listing.query(self.api, []), failing: failing)
         if self.api.format == .json { return Output.line(answer.text) }

@@ -74,15 +74,16 @@ struct ConnectRedirectTraffic: AsyncParsableCommand {
     private func redirect() async throws {
         if self.remove {
             try await Redirection.apply(RedirectionRules.removal, in: self.namespace)
-            return Output.line("Connections are not redirected any more.")
+            return self.api.showDone("Connections are not redirected any more.")
         }
         let (rules, notes) = try await self.rules()
+        if self.show, self.api.format == .json { return self.api.show(rules.text, orAs: "Rules", rules.text) }
         if self.show { return Output.bytes(Array(rules.text.utf8)) }
         try await Redirection.apply(rules.text, in: self.namespace)
-        Output.line(
+        self.api.showDone(
             "Connections of this machine go to port \(rules.outboundPort), and those from other machines to port \(rules.inboundPort)."
         )
-        for note in notes { Output.line(note) }
+        for note in notes { self.api.showStep(note) }
     }
 
     // MARK: - The rules

@@ -3,6 +3,7 @@ import ArgumentParser
 import Files
 import FoundationEssentials
 import Glibc
+import JSON
 
 public enum OutputFormat: String, ExpressibleByArgument, Sendable {
     case pretty
@@ -148,6 +149,12 @@ public struct APIOptions: ParsableArguments, Sendable {
 extension APIOptions {
     /// Reports a change that has no other result. As JSON, it is `true`.
     public func showDone(_ text: String) { Output.line(self.format == .json ? "true" : text) }
+
+    /// Shows `text`, or as JSON an object with one field.
+    public func show(_ text: String, orAs name: String, _ value: String) {
+        let object: JSONValue = .object([.init(name: name, value: .string(value))])
+        Output.line(self.format == .json ? String(decoding: object.encoded(), as: UTF8.self) : text)
+    }
 
     /// Reports one of several changes. As JSON, only `showAllDone` prints.
     public func showStep(_ text: String) { if self.format != .json { Output.line(text) } }

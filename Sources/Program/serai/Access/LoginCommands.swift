@@ -43,6 +43,7 @@ struct LoginCommand: AsyncParsableCommand {
         } catch {
             throw CommandFailure("Error writing token to file sink: \(error.text)")
         }
+        self.api.showAllDone()
     }
 
     private func login(_ client: AccessClient, _ form: AccessObject) async throws -> AccessObject {

@@ -54,10 +54,10 @@ struct DebugCapture: AsyncParsableCommand {
         let version = try await client.demand(
             .GET, "/v1/agent/self", failing: "Capture validation failed: error querying target agent")
         let folder = try self.makeFolder()
-        Output.line("Starting debugger and capturing static information...")
-        Output.line("  Agent: \(client.base), \(version.body.count) bytes of information")
-        Output.line("  Interval: \(self.interval), duration: \(self.duration)")
-        Output.line("  Output: \(folder)\(self.archive ? ".tar.gz" : "")")
+        self.api.showStep("Starting debugger and capturing static information...")
+        self.api.showStep("  Agent: \(client.base), \(version.body.count) bytes of information")
+        self.api.showStep("  Interval: \(self.interval), duration: \(self.duration)")
+        self.api.showStep("  Output: \(folder)\(self.archive ? ".tar.gz" : "")")
         var files: [(name: String, bytes: [UInt8])] = []
         for item in Self.once where wanted.contains(item.what) {
             if let answer = try? await client.send(.GET, item.path, query: [("pretty", nil)]), answer.status == 200 {
@@ -137,11 +137,11 @@ struct DebugCapture: AsyncParsableCommand {
             let archive = Tar.gzip(
                 files.map { (name + "/" + $0.name, $0.bytes) }, at: UInt64(Date.now.timeIntervalSince1970))
             try Self.save(archive, to: path)
-            return Output.line("Saved debug archive: \(path)")
+            return self.api.show("Saved debug archive: \(path)", orAs: "Path", path)
         }
         try FileSystem.makeFolder(folder)
         for file in files { try Self.save(file.bytes, to: folder + "/" + file.name) }
-        Output.line("Saved debug folder: \(folder)")
+        self.api.show("Saved debug folder: \(folder)", orAs: "Path", folder)
     }
 
     private static func save(_ bytes: [UInt8], to path: String) throws {

@@ -28,6 +28,7 @@ struct MembersCommand: AsyncParsableCommand {
         let answer = try await self.api.client().demand(
             .GET, "/v1/agent/members", query: query, failing: "Error retrieving members")
         let members = try answer.decoded([MemberRow].self).filter { pattern.matches(in: $0.statusText) }
+        if members.isEmpty, self.api.format == .json { Output.line("[]") }
         // Consul exits with 2 when no member matches.
         if members.isEmpty { throw CommandFailure("", code: 2) }
         if self.api.format == .json { return try self.printJSON(answer, Set(members.map(\.Name))) }
