@@ -4,6 +4,7 @@ import DNSCodec
 import Logging
 import Registry
 import Synchronization
+import Threads
 import Units
 
 extension DNSServer {
@@ -69,7 +70,10 @@ extension DNSServer {
             self.known.withLock { $0.keep(rules, madeAt: own) }
             return rules
         } catch {
-            self.logger.debug("the DNS settings of an agent can't be read", metadata: ["error": "\(error)"])
+            self.logger.log(
+                level: self.settingsWarnings.isDue() ? .warning : .debug,
+                "the DNS settings of an agent can't be read: this server uses its own for that agent",
+                metadata: ["error": "\(error)"])
             return own
         }
     }
