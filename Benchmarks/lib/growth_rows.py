@@ -213,6 +213,7 @@ def catalog(server: Server, n: int) -> Iterator[Row]:
     yield Row("look for many tags", JOB, "GET /v1/catalog/service/large0?" + tags)
     yield Row("deregister a check", SAME, remove, lambda k: {"Node": "crowd", "CheckID": f"check-c{20 + k}"})
     yield Row("deregister a service", SAME, remove, lambda k: {"Node": "crowd", "ServiceID": f"c{30 + k}"})
+    yield Row("remove for good", SAME, "PUT /v1/catalog/remove", lambda k: {"Node": "crowd", "ServiceID": f"c{40 + k}"})
     yield Row("deregister a node", SAME, remove, lambda k: {"Node": f"n{10 + k}"})
     yield Row("deregister a crowded node", JOB, remove, lambda k: {"Node": f"gone{k}"})
     moved = place | {"Height": 0.002}
@@ -471,7 +472,7 @@ WITHOUT_ROW = {
     r"\S+ /v1/(agent/connect/(ca/.*|xds)|connect/ca/.*|internal/connect/.*|internal/ui/certificates/\*)"
     r"|\S+ /v1/acl/(bootstrap|replication|templated-polic.*)|GET /v1/internal/acl/(caller|index)": "of a fixed size",
     r"\S+ /v1/operator/(join-token|shut-out).*": "rare, and read a bounded table",
-    r"GET /v1/(event/list|internal/events)|\S+ /v1/internal/(traffic|acl/(uses|dry-run))": "from bounded tables",
+    r"GET /v1/(event/list|internal/events)|\S+ /v1/internal/(traffic|removals|acl/(uses|dry-run))": "bounded tables",
     r"\S+ /v1/(agent/connect/(authorize|rules/\*)|acl/oidc/.*|internal/acl/(authorize|explain|outdated))"
     r"|GET /v1/internal/ui/(login|oidc-auth)-methods|POST /v1/discovery-chain/\*": "the same queries as other rows",
     r"\S+ /v1/(operator|internal)/doctor": "measures servers and links for a fixed time",

@@ -253,6 +253,9 @@ extension AgentLink: NodeAPI, RequestForwarder {
     /// True once a server has had this node as failed when this process asked for a lease.
     public var hasFailed: Bool { self.state.withLock { $0.hasFailed } }
 
+    /// True if the last lease has announced a `RemovalOrder`.
+    public var hasRemovals: Bool { self.state.withLock { $0.hasRemovals } }
+
     public func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
         do throws(ClusterError) {
             return try await self.views.view(of: topic, timeout: timeout)

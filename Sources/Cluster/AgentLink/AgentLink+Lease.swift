@@ -121,7 +121,9 @@ extension AgentLink {
                 self.coordinates.begin(at: response.ack.hasCoordinate ? Coordinate(response.ack.coordinate) : nil)
             }
             if response.error.isEmpty {
-                self.state.withLock { $0.trust.step = response.ack.trustStep }
+                self.state.withLock {
+                    ($0.trust.step, $0.hasRemovals) = (response.ack.trustStep, response.ack.removalsWait)
+                }
                 self.learn(shutOut: response.ack.shutOut.suffix(GenerationGate.ignoredMax).map { NodeID($0) })
             }
             return .success(response)

@@ -70,6 +70,7 @@ public final class AgentLink: Sendable {
         /// The number of calls under way that can't be repeated. The agent does not move to another server meanwhile.
         var singleAttempts: Int = 0
         var hasFailed: Bool = false
+        var hasRemovals: Bool = false
         /// The last answer to `nodeCatalog`. A server does not send the same rows again.
         var catalog: PeerNodeCatalog = PeerNodeCatalog()
         /// The calls under way on a connection that was opened only for them, by address.

@@ -22,6 +22,7 @@ extension PeerHTTPRequest {
     /// A node has only a few of these at a time, whatever its clients do.
     private static let clusterPaths: [String] = [
         NodePath.accessIndex, NodePath.outdatedTokens, NodePath.meshRoots, NodePath.accessUses, NodePath.traffic,
+        NodePath.removals,
     ].map(\.description)
     private static let urgentPaths: [String] = [
         NodePath.caller, NodePath.meshSigning, NodePath.gatewayCertificate, NodePath.doctor,

@@ -15,6 +15,10 @@ import Units
 
 // The agent around this server shows these facts to operators.
 extension Server {
+    public func tuneSnapshots(threshold: Int, trailingLogs: Int) {
+        self.loop.tune(.tuneSnapshots(threshold: threshold, trailingLogs: trailingLogs))
+    }
+
     public var isInCatalog: Bool {
         guard let registry = self.currentView?.registry else { return true }
         return registry.node(named: self.identity.nodeName).value?.id == self.identity.nodeUUID

@@ -96,6 +96,10 @@ public struct AgentRoutes {
             Route(
                 .get, "/v1/agent/health/service/name/*", self.services.healthByName, of: .agent,
                 needs: .named(.read, .service), answeredBy: .thisNode),
+            Route(.put, "/v1/catalog/remove", InstanceRemoval.answer, of: .service, needs: .byContent),
+            Route(
+                .put, NodePath.removals, InstanceRemoval.exchange, of: .status, needs: .agents,
+                answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
         ]
     }
 

@@ -10,7 +10,7 @@ public struct StatsdLines: Sendable {
         case dogstatsd
     }
 
-    private let settings: StatsdSettings
+    var settings: StatsdSettings
     private let dialect: Dialect
     private let hostName: String
     private var last: [[String]: (count: Double, sum: Double)] = [:]

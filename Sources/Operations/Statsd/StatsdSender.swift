@@ -27,11 +27,13 @@ public struct StatsdSender: Sendable {
     }
 
     /// Runs until cancelled. Without a collector, it returns at once.
-    public func run(_ metrics: () async -> [Metric]) async {
+    /// - Parameter filters: the present `prefix_filter`, which a reload can change.
+    public func run(filters: () -> [String], _ metrics: () async -> [Metric]) async {
         var (collectors, pause): ([Collector], Duration) = (self.collectors, Self.firstPause)
         while !collectors.isEmpty, (try? await Task.sleep(for: exchange(&pause, with: Self.pause))) != nil {
             let found: [Metric] = await metrics()
             for place in collectors.indices {
+                collectors[place].lines.settings.filters = filters()
                 let (address, packets): (String, [String]) = (
                     collectors[place].address, collectors[place].lines.packets(found)
                 )

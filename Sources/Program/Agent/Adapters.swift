@@ -114,6 +114,7 @@ struct ServerCatalog: CatalogReader {
     func node(_ name: String) async throws -> CatalogNode? {
         let registry: Registry = try await self.server.view(.default, timeout: .seconds(10)).registry
         var node: CatalogNode? = CatalogNode(name, in: registry)
+        node?.hasRemovals = !RemovalOrder.documents(on: name, in: registry).isEmpty
         // The leader may have revived the node before this read.
         let start: UInt64 =
             self.server.lastIndexAtStart.rawValue &+ registry.shownIndex &- registry.appliedIndex.rawValue
@@ -134,6 +135,7 @@ struct AgentCatalog: CatalogReader {
         var node: CatalogNode? = CatalogNode(
             try await self.link.nodeCatalog(name), intervalFactor: self.link.intervalFactor)
         if self.link.hasFailed { node?.hasFailed = true }
+        node?.hasRemovals = self.link.hasRemovals
         return node
     }
 }

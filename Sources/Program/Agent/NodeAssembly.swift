@@ -6,7 +6,6 @@ import ClusterAPI
 import HTTPAPI
 import LocalAgent
 import OperatorRoutes
-import Statsd
 
 /// Puts a node together. Nothing runs yet, and no port is open.
 struct NodeAssembly: Sendable {
@@ -48,8 +47,6 @@ struct NodeAssembly: Sendable {
             cluster: role.cluster, routes: routes, settings: settings, callers: callers, audit: audit,
             relay: succession.relay, accounts: node.accounts, logger: node.logger)
         let names: DNSListeners = try DNSListeners(node, local: local, access: access, audit: audit)
-        let statsd: StatsdSender = StatsdSender(
-            configuration.telemetry, hostName: AgentConfiguration.Machine.current.hostName, logger: node.logger)
         let parts: [(any NodePart)?] = [
             audit.map(AuditPart.init),
             control,
@@ -61,9 +58,10 @@ struct NodeAssembly: Sendable {
             names,
             HTTPListeners(node, http: http, inherited: succession.sockets),
             Job(until: .serving) { await PublishedAuthority.write(role, node.logger) },
-            Job(until: .serving) { await statsd.run { await local.metrics() + http.metrics } },
+            StatsdPart(node) { await local.metrics() + http.metrics },
             AnswerSweeper(http: http, names: names).job,
             ConfiguredServices(agent: local, configuration: configuration),
+            Job { await RemovalWatcher(agent: local).run(as: role) },
             access,
             access.uses.map { AccessUseReporter(node, $0, agent: local, callers: callers) },
             traffic,
@@ -71,7 +69,7 @@ struct NodeAssembly: Sendable {
             Job(doctor.work),
             server?.backups,
             Watches(node, http: http),
-            server.map { server in Job { await server.entries.write(configuration.configEntries) } },
+            server.map { BootstrapPart(writer: $0.entries, entries: configuration.configEntries) },
         ]
         self.parts = parts.compactMap { $0 }
         self.slots = access.slots

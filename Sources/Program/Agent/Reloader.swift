@@ -79,7 +79,8 @@ final class Reloader: Sendable {
         // The registrations come first, because only they can still be refused. They may need the new tokens.
         let undo = self.assembly.slots.configure(new.accessTokens)
         do {
-            try await self.assembly.local.setConfigured(services: new.serviceDefinitions, checks: new.checkDefinitions)
+            try await self.assembly.local.setConfigured(
+                services: new.serviceDefinitions, checks: new.checkDefinitions, places: new.servicePlaces)
         } catch {
             undo()
             throw .failed(error.reason)

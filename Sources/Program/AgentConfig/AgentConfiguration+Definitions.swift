@@ -16,7 +16,7 @@ extension AgentConfiguration {
             if definition.isWhole { self.attempt { try $0.add(service: definition, &places) } }
             if !definition.isWhole || self.problems.count > before { self.examineChecks(of: definition) }
         }
-        places = [:]
+        (self.servicePlaces, places) = (places, [:])
         let knowsAllServices = reader.problems.isEmpty && self.problems.isEmpty
         for definition in reader.checks where definition.isWhole {
             self.attempt { try $0.add(check: definition, &places, knowsAllServices: knowsAllServices) }

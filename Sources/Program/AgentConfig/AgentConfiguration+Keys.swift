@@ -200,18 +200,18 @@ enum ConfigurationKeys {
         .used(
             "raft.election_timeout_max", .duration(\.replica.raft.electionTimeoutMax),
             default: "2s × `raft_multiplier`", "… to here; only in Serai"),
-        .used(
+        .live(
             "raft.snapshot_threshold", .count(\.replica.snapshotThreshold, .atLeast(16)), default: "65536",
             "entries between two snapshots; with more than twice as many rows in the state, half the number of rows. "
                 + "Fewer are enough if they have 256 MiB and are larger than the last snapshot. From 131,072 rows on, an "
                 + "eighth of this value is enough when the last snapshot is 40 s old for each 100,000 rows; only in Serai",
             alias: "raft_snapshot_threshold"),
-        .used(
+        .live(
             "raft.trailing_logs", .count(\.replica.trailingLogs, .notNegative), default: "10240",
             "entries that are kept behind a snapshot for followers that lag; only in Serai", alias: "raft_trailing_logs"
         ),
-        .used("raft_snapshot_threshold", .count, "the same as `raft.snapshot_threshold`"),
-        .used("raft_trailing_logs", .count, "the same as `raft.trailing_logs`"),
+        .live("raft_snapshot_threshold", .count, "the same as `raft.snapshot_threshold`"),
+        .live("raft_trailing_logs", .count, "the same as `raft.trailing_logs`"),
         .used(
             "autopilot.cleanup_dead_servers", .flag(\.autopilot.cleanupDeadServers), default: "true",
             "remove a dead server after it has been replaced. The `autopilot` keys count only when the cluster is created; "
@@ -399,8 +399,8 @@ enum ConfigurationKeys {
             flags: ["enable-local-script-checks": "allow script checks from configuration files"]),
         .used(
             "check_update_interval", .duration(\.local.checkUpdateInterval), default: "5m",
-            "how often an output that changed alone is written to the log, if no server accepts it otherwise; 0s: always "
-                + "at once"),
+            "how often an output that changed alone is written to the log; from 5m on only if no server accepts it "
+                + "otherwise; 0s: at once"),
         .used(
             "check_deregister_interval_min", .lowerLimit(\.local.minimumDeregisterAfter).lenient(), default: "1m",
             "a shorter `deregister_critical_service_after` is raised to this"),

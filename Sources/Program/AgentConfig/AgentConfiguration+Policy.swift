@@ -91,8 +91,9 @@ extension ConfigurationKeys {
             .used(
                 "connect.ca_config.intermediate_cert", .text(\.meshMaterial.intermediateCertificate),
                 "its intermediate certificate in PEM"),
-            .used(
+            .live(
                 "config_entries.bootstrap", .any,
-                "configuration entries that a server creates at its start if they do not exist"),
+                "configuration entries that a server creates at its start if they do not exist; a reload creates added ones"
+            ),
         ] + vault
 }

@@ -18,7 +18,7 @@ extension ConfigurationKeys {
             .used(
                 "telemetry.disable_hostname", .flag(\.telemetry.omitsHostName), default: "false",
                 "leave the host's name out of statsd's gauges"),
-            .used(
+            .live(
                 "telemetry.prefix_filter", .texts(\.telemetry.filters),
                 "beginnings of names: `+consul.raft` sends these metrics, `-consul.raft` does not. The longest one counts"
             ),

@@ -141,6 +141,8 @@ public struct AgentConfiguration: Sendable {
     /// The `service` and `services` definitions of all files in the order read. All have passed `validate()`, and their
     /// ids are unique.
     public var serviceDefinitions: [ServiceDefinition] = []
+    /// The file and line of each of them, by id.
+    public var servicePlaces: [ByteKey: String] = [:]
     /// The `check` and `checks` definitions, with the same guarantees.
     public var checkDefinitions: [CheckDefinition] = []
     public var watches: [WatchDefinition] = []

@@ -19,7 +19,7 @@ public actor LocalAgent: LocalAgentAPI {
     private let catalog: any CatalogReader
     private let store: any LocalStateStore
     private let process: any ProcessControlAPI
-    private let logger: Logger
+    let logger: Logger
 
     private var isStarted = false
     private var runners: [ByteKey: any RunningCheck] = [:]
@@ -39,6 +39,11 @@ public actor LocalAgent: LocalAgentAPI {
     private var exchange: Task<Void, Never>?
     private var reporting: Task<Void, Never>?
     private var timer: (deadline: Instant, task: Task<Void, Never>)?
+
+    /// The running `obeyRemovals`, the outcomes that no server has yet, and whether the last run has failed.
+    var removing: Task<Void, Never>?
+    var obeyedOrders: [RemovalOrder] = []
+    var ordersFail: Bool = false
 
     public init(
         settings: LocalAgentSettings, cluster: any NodeAPI, catalog: any CatalogReader,
@@ -96,7 +101,7 @@ public actor LocalAgent: LocalAgentAPI {
         self.timer = nil
         self.waiters.wakeAll()
         // A result may cause one more request.
-        while let task = self.exchange ?? self.reporting {
+        while let task = self.removing ?? self.exchange ?? self.reporting {
             task.cancel()
             await task.value
         }
@@ -139,6 +144,7 @@ public actor LocalAgent: LocalAgentAPI {
     private func readCatalog() async {
         let found: Result<CatalogNode?, any Error>
         do { found = .success(try await self.catalog.node(self.settings.nodeName)) } catch { found = .failure(error) }
+        if case .success(let node?) = found, node.hasRemovals, self.core.isRunning { await self.obeyRemovals() }
         self.exchange = nil
         switch found {
         case .success(let node): self.tell { $0.catalogRead(node, at: $1) }
@@ -215,6 +221,8 @@ public actor LocalAgent: LocalAgentAPI {
     private func tick(_ deadline: Instant) {
         guard self.timer?.deadline == deadline else { return }
         self.timer = nil
+        // The timer is due each second, and a silent node fails after 12 s at the earliest.
+        if SystemClock.now().since(deadline) > .seconds(11) { self.tell { $0.resumed(at: $1) } }
         let isInCatalog = self.cluster.isInCatalog
         self.tell { $0.tick(isInCatalog: isInCatalog, at: $1) }
     }
@@ -222,7 +230,7 @@ public actor LocalAgent: LocalAgentAPI {
     // MARK: - Requests
 
     /// Returns when the core has answered. Cancelling the task only ends the wait for the catalog.
-    private func call(
+    func call(
         _ act: (inout AgentCore, _ token: UInt64, Instant) -> [AgentDirective]
     ) async throws(LocalAgentError) {
         self.lastToken += 1
@@ -253,8 +261,13 @@ public actor LocalAgent: LocalAgentAPI {
 
     /// Registers the services and checks of the configuration, and removes those of earlier configurations. Registrations over the
     /// API remain. If one definition is invalid, nothing changes.
-    public func setConfigured(services: [ServiceDefinition], checks: [CheckDefinition]) async throws(LocalAgentError) {
-        for request in try self.core.requests(toConfigure: services, checks) { try await self.request(request) }
+    /// - Parameter places: the file and line of each service, by id.
+    public func setConfigured(
+        services: [ServiceDefinition], checks: [CheckDefinition], places: [ByteKey: String] = [:]
+    ) async throws(LocalAgentError) {
+        let requests: [AgentRequest] = try self.core.requests(toConfigure: services, checks)
+        self.core.servicePlaces = places
+        for request in requests { try await self.request(request) }
     }
 
     // MARK: - Settings that a reload can change

@@ -54,6 +54,8 @@ public struct LocalAgentSettings: Sendable {
     /// the catalog's row after this time, plus up to half of it. Zero means that each output is written at once, and
     /// none is sent separately.
     public var checkUpdateInterval = Nanoseconds.seconds(300)
+    /// True to write it then even if the servers have it in memory. Only that wakes blocking queries and views.
+    public var logsOutputs: Bool = false
     /// The time between reports of such outputs.
     public var outputInterval = Nanoseconds.seconds(1)
     /// The time between searches for services that have been critical for too long.

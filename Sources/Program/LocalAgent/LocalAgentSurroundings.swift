@@ -13,6 +13,8 @@ public struct CatalogNode: Sendable, Equatable {
     public var intervalFactor: UInt64 = 1
     /// True if the node has counted as failed since the start of this process.
     public var hasFailed: Bool
+    /// True if a `RemovalOrder` waits. The agent obeys it before it compares, or it would put the instance back.
+    public var hasRemovals: Bool = false
 
     public init(node: LogNode, services: [LogService], checks: [LogCheck]) {
         self.node = node

@@ -10,7 +10,7 @@ import Units
 /// decides nothing. The simulator is another shell, so it tests exactly this code.
 public struct Replica: Sendable {
     public let id: NodeID
-    public let settings: ReplicaSettings
+    public private(set) var settings: ReplicaSettings
     public var raft: RaftNode
     public var registry: Registry
     /// The index of the newest durable snapshot; zero when there is none.
@@ -145,6 +145,9 @@ public struct Replica: Sendable {
             self.renewSession(id, token: token, at: now, into: &directives)
         case .leasesHeld(let names):
             self.leasesHeld(names, at: now)
+        case .tuneSnapshots(let threshold, let trailingLogs):
+            self.settings.snapshotThreshold = max(1, threshold)
+            self.settings.trailingLogs = max(0, trailingLogs)
         case .join(let token, let member):
             self.join(member, token: token, at: now, into: &directives)
         case .changeMembership(let token, let change):

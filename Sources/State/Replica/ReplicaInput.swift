@@ -35,6 +35,8 @@ public enum ReplicaInput: Sendable {
     case renewSession(token: UInt64, id: String)
     /// These agents have a valid lease at some server. The servers tell the leader.
     case leasesHeld(names: [String])
+    /// A reload has changed these two of `ReplicaSettings`.
+    case tuneSnapshots(threshold: Int, trailingLogs: Int)
     /// Add a server to the cluster. It becomes a learner first. When it has caught up, a joint change promotes it and
     /// removes its older incarnation with the same name.
     case join(token: UInt64, Member)

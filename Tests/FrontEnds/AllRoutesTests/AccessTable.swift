@@ -116,6 +116,8 @@ extension AccessRow {
             #"{"Node":"n1","Address":"10.0.0.1","Service":{"Service":"web"}}"#),
         .init("PUT /v1/catalog/register", "node:write n2", nil, #"{"Node":"n2","Address":"10.0.0.2"}"#),
         .init("PUT /v1/catalog/deregister", "node:write n1", nil, #"{"Node":"n1"}"#),
+        .init("PUT /v1/catalog/remove", "node:read n1,service:write web", nil, #"{"Node":"n1","ServiceID":"web"}"#),
+        .open("PUT /v1/internal/removals", answer: "403 "),
         .init("GET /v1/catalog/nodes", "node:read n1", lacking: .hides(#""n1""#)),
         .init(
             "GET /v1/catalog/node/*", "node:read n1,service:read web", "catalog/node/n1",

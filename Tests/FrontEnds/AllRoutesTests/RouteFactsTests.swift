@@ -25,7 +25,7 @@ struct RouteFactsTests {
                 "PUT /v1/internal/connect/certificate", "PUT /v1/internal/connect/sign", "PUT /v1/internal/doctor",
                 "PUT /v1/internal/migration/active", "PUT /v1/internal/migration/copy",
                 "PUT /v1/internal/migration/status",
-                "PUT /v1/internal/migration/writes", "PUT /v1/internal/traffic",
+                "PUT /v1/internal/migration/writes", "PUT /v1/internal/removals", "PUT /v1/internal/traffic",
             ])
     }
 

@@ -40,6 +40,14 @@ def rows(section):
     return [[re.findall(r"`([^`]+)`", cell) for cell in line.split(" | ")] for line in lines]
 
 
+def test_an_instance_of_another_node_is_removed(cluster, agent, folder):
+    other = cluster.agent(2)
+    other.put("/v1/agent/service/register", {"Name": "web", "ID": "web-2"})
+    with Terminal.at(agent, folder, cluster.service_token("web")) as terminal:
+        terminal.follow(SERVICES.block("-node app-2").replacing({"app-2": other.name}))
+    assert not other.get("/v1/agent/services")
+
+
 def test_a_service_is_registered_maintained_and_removed(cluster, agent, folder):
     def found():
         return agent.dig("web.service.consul")
@@ -66,7 +74,7 @@ def test_a_service_is_registered_maintained_and_removed(cluster, agent, folder):
             other.show(disable)
             eventually(found)
 
-        terminal.follow(SERVICES.block("services deregister"))
+        terminal.follow(SERVICES.block("services deregister -id"))
         assert not agent.get("/v1/health/service/web")
 
 

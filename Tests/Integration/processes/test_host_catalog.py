@@ -1,8 +1,9 @@
-# takes: 70 s
+# takes: 100 s
 """The catalog has what an agent has acknowledged, and no result from before a failure."""
 
 import http.server
 import random
+import signal
 import threading
 
 import pytest
@@ -96,7 +97,8 @@ def test_tags_from_the_catalog_stay_until_the_registration_has_others(cluster):
     registration = {"Name": "db", "ID": "db", "Port": 3, "EnableTagOverride": True, "Tags": ["new"]}
     agent.put("/v1/agent/service/register", registration, token=token)
     override("db", 3)
-    agent.put("/v1/agent/service/register", registration, token=token)
+    for _ in range(2):
+        agent.put("/v1/agent/service/register", registration, token=token)
     assert agent.get("/v1/catalog/service/db")[0]["ServiceTags"] == ["primary"]
 
 
@@ -160,3 +162,51 @@ def test_a_result_outlasts_a_restart_but_no_failure(cluster, url, role):
     eventually(lambda: checks(reader, name) == {f"service:{name}": "critical"})
     Application.works.set()
     eventually(lambda: reader.get(f"/v1/health/service/{name}?passing"))
+
+
+def test_a_result_does_not_outlast_a_suspension(cluster, url):
+    agent, reader = cluster.agent(), cluster.leader()
+    check = {"HTTP": f"{url}/200/ready", "Interval": "1s", "Timeout": "1h"}
+    agent.put("/v1/agent/service/register", {"Name": "frozen", "Check": check})
+    eventually(lambda: reader.get("/v1/health/service/frozen?passing"))
+    agent.send(signal.SIGSTOP)
+    Application.works.clear()
+    eventually(lambda: not reader.get("/v1/health/service/frozen?passing"))
+    stays(lambda: checks(reader, "frozen") == {"service:frozen": "passing"})
+    agent.send(signal.SIGCONT)
+    eventually(lambda: checks(reader, "frozen") == {"service:frozen": "critical"})
+    Application.works.set()
+    eventually(lambda: reader.get("/v1/health/service/frozen?passing"))
+
+
+def test_a_check_follows_its_session_as_consul_esm_expects(cluster):
+    agent = cluster.agent()
+    token = cluster.token(" ".join(f'{kind} "esm" {{ policy = "write" }}' for kind in ("node", "service", "session")))
+    check = {"CheckID": "alive", "Status": "critical", "Type": "session", "Definition": {"SessionName": "esm/1"}}
+    row = {"Node": "esm", "Address": "esm-1", "Service": {"Service": "esm"}, "Checks": [check]}
+    agent.put("/v1/catalog/register", row, token=token)
+
+    def create(name):
+        return agent.put("/v1/session/create", {"Node": "esm", "Name": name, "NodeChecks": ["alive"]}, token=token)[
+            "ID"
+        ]
+
+    create("leader")
+    assert not agent.get("/v1/health/service/esm?passing")
+    own = create("esm/1")
+    assert agent.get("/v1/health/service/esm?passing")
+    eventually(lambda: agent.get("/v1/health/service/esm?passing&stale"))
+    agent.put(f"/v1/session/destroy/{own}", token=token)
+    assert not agent.get("/v1/health/service/esm?passing") and not agent.get("/v1/session/node/esm")
+    eventually(lambda: not agent.get("/v1/health/service/esm?passing&stale"))
+
+
+def test_a_short_update_interval_brings_outputs_into_views(cluster):
+    agent = cluster.agent()
+    agent.config["check_update_interval"] = "2s"
+    agent.kill()
+    agent.start()
+    agent.put("/v1/agent/service/register", {"Name": "noted", "Check": {"TTL": "1h"}})
+    for note in ("one", "two"):
+        agent.put(f"/v1/agent/check/pass/service:noted?note={note}")
+        eventually(lambda note=note: f'"{note}"' in agent.ask("/v1/health/service/noted?stale").text)

@@ -1,10 +1,13 @@
-# takes: 30 s
+# takes: 50 s
 """A request does what its sender means, or nothing."""
 
+import contextlib
 import json
 import os
 import pathlib
 import signal
+import socket
+import subprocess
 
 import pytest
 from harness import PRODUCTION, SERAI, eventually, free_port, listens, request, stays
@@ -27,6 +30,8 @@ def test_a_wrong_field_never_removes_the_whole_node(cluster):
         for node in cluster.nodes:
             response = node.ask("/v1/catalog/deregister", "PUT", {"Node": "outside", field: "web"})
             assert response.status == 400 and f"did you mean {meant}?" in response.text, field
+    other = NODE | {"ID": NODE["ID"].replace("1", "9")}
+    assert cluster.agent().ask("/v1/catalog/deregister", "PUT", other).status == 400
     assert cluster.agent().get("/v1/catalog/node/outside")
 
 
@@ -71,6 +76,16 @@ def test_a_wrong_field_never_drops_a_check(cluster):
         for kind, body in (("check", {field: "x"}), ("service", {"Check": {field: "x"}})):
             response = agent.ask(f"/v1/agent/{kind}/register", "PUT", {"Name": "web"} | body)
             assert response.status == 400 and f'"{field}": did you mean {meant}?' in response.text
+    for path, body in (
+        ("agent/service/register", {"Name": "web", "Check": check, "Cheks": [check]}),
+        ("agent/service/register", {"Name": "web"} | check),
+        ("agent/service/register", {"Name": "web", "TCP": "127.0.0.1:1", "Interval": "1s"}),
+        ("catalog/register", NODE | {"Service": {"Service": "web", "Check": {"Name": "up"}}}),
+        ("session/create", {"NodeCheck": ["disk"]}),
+        ("session/create", {"service_checks": [{"ID": "up"}]}),
+    ):
+        response = agent.ask(f"/v1/{path}", "PUT", body)
+        assert response.status == 400 and "would be dropped" in response.text, body
     assert agent.get("/v1/catalog/service/web") == []
     for extra in ({"HealthCheck": None}, {"EnableCheck": True}, {"Check": {}}, {"Check": check | {"Script": "x"}}):
         agent.put("/v1/agent/service/register", {"Name": "harmless"} | extra)
@@ -121,6 +136,60 @@ def test_the_command_of_a_lock_does_not_outlive_it(cluster, folder, trap):
     eventually(lambda: not state(shell) and not state(grandchild))
 
 
+def test_a_lock_is_held_until_the_children_of_its_command_have_ended(cluster, folder):
+    agent, pid = cluster.agent(), folder / "worker"
+    script = f"""sh -c 'trap "" TERM; echo $$ >{pid}; exec sleep 600'; echo done"""
+    holder = cluster.spawn("lock-worker", [SERAI, "lock", "worker", script], agent.environment())
+    worker = int(eventually(lambda: pid.exists() and pid.read_text()))
+    holder.send(signal.SIGTERM)
+    eventually(lambda: agent.ask("/v1/kv/worker/.lock").status == 404)
+    eventually(lambda: not state(worker))
+
+
+#: What is typed, and what the screen then shows. 0x1a is Ctrl-Z.
+DIALOGUES = {
+    "true": [(b"", b"ready"), (b"one\n", b"got-one"), (b"\x1a", b"^Z"), (b"two\n", b"got-two")],
+    "false": [(b"", b"add -pass-stdin")],
+}
+
+
+@pytest.mark.parametrize("passes", DIALOGUES)
+def test_the_command_of_a_lock_has_the_terminal_or_a_warning(cluster, passes):
+    agent, (keyboard, terminal) = cluster.agent(), os.openpty()
+    words = [
+        "setsid",
+        "--ctty",
+        SERAI,
+        "lock",
+        f"-pass-stdin={passes}",
+        "typed",
+        "echo ready; exec sed -u s/^/got-/ /dev/tty",
+    ]
+    holder = subprocess.Popen(
+        words, stdin=terminal, stdout=terminal, stderr=terminal, env=os.environ | agent.environment()
+    )
+    os.set_blocking(keyboard, False)
+    screen = bytearray()
+
+    def shows(text):
+        with contextlib.suppress(BlockingIOError):
+            screen.extend(os.read(keyboard, 4096))
+        return text in screen
+
+    try:
+        for typed, text in DIALOGUES[passes]:
+            os.write(keyboard, typed)
+            eventually(lambda text=text: shows(text))
+        os.write(keyboard, b"\x03")
+        eventually(lambda: holder.poll() is not None)
+        assert agent.ask("/v1/kv/typed/.lock").status == 404
+    finally:
+        holder.kill()
+        holder.wait()
+        os.close(keyboard)
+        os.close(terminal)
+
+
 def tasks(pid):
     return pathlib.Path(f"/proc/{pid}/task").glob("*/children")
 
@@ -149,6 +218,8 @@ def test_commands_that_change_something_print_json(cluster, folder):
         ("snapshot save", f"{folder}/saved.snap"),
         ("join", cluster.servers[0].config["retry_join"][0]),
         ("force-leave", "outside"),
+        ("connect ca roots", "-pem"),
+        ("connect redirect-traffic", "-show -proxy-uid 1234 -proxy-inbound-port 21000"),
         ("reload", ""),
     ]:
         agent.put("/v1/catalog/register", NODE)
@@ -161,6 +232,30 @@ def test_reload_names_what_needs_a_restart(cluster):
     agent.write_config()
     assert agent.serai("reload").stderr == "Warning: alt_domain was changed: restart the agent to apply this\n"
     assert json.loads(agent.serai("reload", "-format=json").stdout) == {"NeedsRestart": ["alt_domain"]}
+
+
+def test_a_reload_tunes_snapshots_filters_metrics_and_adds_entries(cluster):
+    server = cluster.servers[0]
+    first, second = ({"Kind": "service-defaults", "Name": name} for name in ("first", "second"))
+    with socket.socket(type=socket.SOCK_DGRAM) as collector:
+        collector.bind(("127.0.0.1", 0))
+        collector.settimeout(60)
+        telemetry = {"statsd_address": f"127.0.0.1:{collector.getsockname()[1]}", "filter_default": False}
+        server.config |= {"telemetry": telemetry, "config_entries": {"bootstrap": [first]}}
+        server.kill()
+        server.start()
+        eventually(lambda: server.logged("created a configuration entry"))
+        server.delete("/v1/config/service-defaults/first")
+        telemetry["prefix_filter"] = ["+serai.clock"]
+        server.config |= {"raft_snapshot_threshold": 16, "config_entries": {"bootstrap": [first, second]}}
+        server.write_config()
+        snapshots = pathlib.Path(server.config["data_dir"], "raft/snapshots")
+        before = set(snapshots.glob("*"))
+        assert not server.serai("reload").stderr
+        eventually(lambda: server.get("/v1/config/service-defaults/second"))
+        assert server.ask("/v1/config/service-defaults/first").status == 404
+        eventually(lambda: server.put("/v1/kv/more", "1") and set(snapshots.glob("*")) - before)
+        assert b"clock.seconds" in collector.recv(2048)
 
 
 def test_dev_serves_all_addresses_with_a_warning_and_keeps_rpc_on_loopback(cluster):

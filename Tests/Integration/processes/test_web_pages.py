@@ -206,3 +206,17 @@ def test_the_page_cluster_tells_of_a_lost_server_and_its_return(browser, cluster
     page.shows("can lose no other server")
     cluster.servers[2].start()
     page.shows("can lose one server", "h1", seconds=60)
+
+
+def test_an_instance_of_another_node_is_removed_for_good(browser, cluster):
+    agent = cluster.agent()
+    for name in ("cart-1", "cart-2"):
+        agent.put("/v1/agent/service/register", {"Name": "cart", "ID": name})
+    token = cluster.token(READER, services=["cart"])
+    page = Interface(browser, cluster.any_server(), f"services/cart/instances/{agent.name}/cart-1", token)
+    page.click("Remove instance")
+    page.has("dialog button.main:disabled")
+    page.type("cart-1")
+    page.click("Remove instance", "dialog button")
+    page.shows("This instance is not there any more")
+    assert set(agent.get("/v1/agent/services")) == {"cart-2"}

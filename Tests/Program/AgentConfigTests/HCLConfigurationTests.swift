@@ -66,7 +66,9 @@ struct HCLConfigurationTests {
                 {"path": "https://h/", "method": "PUT", "timeout": "3s", "header": {"X": ["1"]}}}]}
             """
         let first = try self.made(["a.hcl": hcl], "-config-dir", "FOLDER")
-        let second = try self.made(["a.json": json], "-config-dir", "FOLDER")
+        var second = try self.made(["a.json": json], "-config-dir", "FOLDER")
+        #expect(second.servicePlaces.values.map { $0.contains("a.json:") } == [true, true])
+        second.servicePlaces = first.servicePlaces
         #expect(values(in: first) == values(in: second))
         #expect(first.ports.http == 8192 && first.ports.dns == nil && first.dns.authorityMinimum == 7)
         let web = try #require(first.serviceDefinitions.first)

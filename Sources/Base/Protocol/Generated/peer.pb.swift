@@ -1122,6 +1122,9 @@ public nonisolated struct PeerAck: Sendable {
   /// to a first lease: the catalog has the node as failed
   public var hasFailed_p: Bool = false
 
+  /// to a lease: the cluster has orders to remove instances of the node
+  public var removalsWait: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -4033,7 +4036,7 @@ nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Ack"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{3}shut_out\0\u{3}has_failed\0\u{4}#trust_step\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{3}shut_out\0\u{3}has_failed\0\u{3}removals_wait\0\u{4}\"trust_step\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4051,6 +4054,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
       case 8: try { try decoder.decodeSingularUInt32Field(value: &self.moves) }()
       case 9: try { try decoder.decodeRepeatedFixed64Field(value: &self.shutOut) }()
       case 10: try { try decoder.decodeSingularBoolField(value: &self.hasFailed_p) }()
+      case 11: try { try decoder.decodeSingularBoolField(value: &self.removalsWait) }()
       case 45: try { try decoder.decodeSingularUInt64Field(value: &self.trustStep) }()
       default: break
       }
@@ -4092,6 +4096,9 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if self.hasFailed_p != false {
       try visitor.visitSingularBoolField(value: self.hasFailed_p, fieldNumber: 10)
     }
+    if self.removalsWait != false {
+      try visitor.visitSingularBoolField(value: self.removalsWait, fieldNumber: 11)
+    }
     if self.trustStep != 0 {
       try visitor.visitSingularUInt64Field(value: self.trustStep, fieldNumber: 45)
     }
@@ -4110,6 +4117,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if lhs.moves != rhs.moves {return false}
     if lhs.shutOut != rhs.shutOut {return false}
     if lhs.hasFailed_p != rhs.hasFailed_p {return false}
+    if lhs.removalsWait != rhs.removalsWait {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -14,6 +14,9 @@ public enum NodePath {
     // The user events of all nodes, for `/v1/event/list`
     public static let events: StaticString = "/v1/internal/events"
 
+    // `RemovalOrder`
+    public static let removals: StaticString = "/v1/internal/removals"
+
     // `DoctorQuestions`
     public static let doctor: StaticString = "/v1/internal/doctor"
 

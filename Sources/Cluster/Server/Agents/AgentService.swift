@@ -55,6 +55,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
             response.ack.history = registry.history(ofCluster: self.ports.clusterID)?.rawValue ?? 0
             response.ack.applied = registry.appliedIndex.rawValue
             response.ack.spreadMs = UInt32(clamping: registry.spreadTime.rawValue / 1_000_000)
+            response.ack.removalsWait = !RemovalOrder.documents(on: keep.node, in: registry).isEmpty
             if keep.isFirst {
                 response.ack.hasFailed_p = registry.check(Registry.agentCheckID, onNode: keep.node)?.status == .critical
             }

@@ -31,6 +31,7 @@ final class ReplicaLoop: Sendable {
     let victories = Atomic<UInt64>(0)
     /// The replica held this state when the thread ended.
     let lastState: Mutex<HeldState?> = Mutex(nil)
+    private let tuning: Mutex<ReplicaInput?> = Mutex(nil)
 
     /// True from `start` to the end. Items are accepted only in this time, and each gets a reply.
     var isRunning: Bool { self.running.load(ordering: .acquiring) }
@@ -61,6 +62,7 @@ final class ReplicaLoop: Sendable {
 
     func start(_ replica: Replica, receivers: Receivers) -> WorkerThread {
         self.running.store(true, ordering: .releasing)
+        self.tuning.withLock { if let input = $0 { self.report(input) } }
         return WorkerThread(name: "serai-replica") {
             var state = LoopState(replica: replica)
             PendingRequests.publish(state.replica, to: self.published, watches: self.watches)
@@ -87,6 +89,14 @@ final class ReplicaLoop: Sendable {
     /// Passes on the report of a lower layer. It is never refused, because it answers a request of this loop.
     func report(_ input: ReplicaInput) {
         self.inbox.post(.input(input), always: true)
+    }
+
+    /// Passes on reloaded settings, also to each replica that starts later.
+    func tune(_ input: ReplicaInput) {
+        self.tuning.withLock { tuning in
+            tuning = input
+            if self.isRunning { self.report(input) }
+        }
     }
 
     /// Passes on a request. If it returns false, the request was refused and gets no reply.

@@ -1,5 +1,7 @@
 // One instance of a service: each check with its words, and how it was registered.
 
+import { send } from './api.js'
+import { ask } from './dialog.js'
 import { h, sign } from './dom.js'
 import { stateOfChecks } from './health.js'
 import { toNode, toService } from './places.js'
@@ -25,5 +27,18 @@ export function detail(name, one, wanted) {
     h('dl', { class: 'about' }, fact('Addresses', addresses), fact('Tags', service.Tags ?? []),
       fact('Metadata', Object.entries(service.Meta ?? {}).map(([key, value]) => `${key} = ${value}`)),
       fact('Calls', proxies.flatMap(proxy => proxy.Upstreams ?? []).map(one => [h('a', { href: toService(one.DestinationName) }, one.DestinationName), one.LocalBindPort ? ` at port ${one.LocalBindPort}` : ''])),
-      fact('Open to all', proxies.flatMap(proxy => proxy.Expose?.Paths ?? []).map(one => `${one.Path} at port ${one.ListenerPort}`))))
+      fact('Open to all', proxies.flatMap(proxy => proxy.Expose?.Paths ?? []).map(one => `${one.Path} at port ${one.ListenerPort}`))),
+    h('div', { class: 'tools', key: `${wanted.node} ${wanted.id}` }, h('button', { type: 'button', writes: true, onclick: () => remove(wanted) }, 'Remove instance…')))
+}
+
+/** @param {{node: string, id: string}} instance */
+async function remove({ node, id }) {
+  const text = 'Its agent deregisters it within a few seconds, with its checks and its sidecar. Its program keeps running, and may register again.'
+  if (await ask({ title: `Remove ${id} from ${node}`, text, label: `Type ${id} to confirm`, wanted: id, button: 'Remove instance' }) === null) return
+  try {
+    const { value } = await send('PUT', 'catalog/remove', JSON.stringify({ Node: node, ServiceID: id }))
+    if (value.Pending) await ask({ title: `The agent of ${node} has failed`, text: `It deregisters ${id} when it returns, unless one of its files defines it.`, button: 'Close' })
+  } catch (error) {
+    await ask({ title: 'The removal has failed', text: error.message, button: 'Close' })
+  }
 }

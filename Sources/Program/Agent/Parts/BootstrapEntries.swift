@@ -1,3 +1,4 @@
+import AgentConfig
 import ClusterAPI
 import HTTPAPI
 import Logging
@@ -5,6 +6,7 @@ import MeshPolicy
 import MeshRoutes
 import Protocol
 import Registry
+import Synchronization
 import Units
 
 /// Creates the config entries of the setting `config_entries.bootstrap`, unless an entry with the same kind and name
@@ -20,13 +22,9 @@ struct BootstrapEntries: Sendable {
         self.logger = logger
     }
 
-    func write(_ entries: [ConfigEntry]) async {
-        for entry in entries { await self.write(entry) }
-    }
-
     /// Retries until the entry is accepted. It is refused while there is no leader, or while servers of an older
     /// version are in the cluster.
-    private func write(_ entry: ConfigEntry) async {
+    func write(_ entry: ConfigEntry) async {
         var pause = Nanoseconds.milliseconds(250)
         while !Task.isCancelled {
             do throws(ClusterError) {
@@ -84,5 +82,34 @@ struct BootstrapEntries: Sendable {
         self.logger.warning(
             "could not create a configuration entry yet",
             metadata: ["kind": "\(entry.kind.rawValue)", "name": "\(entry.name)", "reason": "\(reason)"])
+    }
+}
+
+/// Runs `BootstrapEntries` at the start, and for the entries that a reload adds. So a reload brings back none that a user has deleted.
+final class BootstrapPart: NodePart {
+    private let writer: BootstrapEntries
+    private let first: [ConfigEntry]
+    /// The kinds and names of the entries that this process has created or found.
+    private let done: Mutex<Set<[String]>> = Mutex([])
+    private let task = BackgroundTask()
+
+    init(writer: BootstrapEntries, entries: [ConfigEntry]) { (self.writer, self.first) = (writer, entries) }
+
+    func start() { self.write(self.first) }
+
+    func prepareReload(to new: AgentConfiguration) -> ReloadStep? { { self.write(new.configEntries) } }
+
+    func stop(_ stage: StopStage) { if stage == .work { self.task.cancel() } }
+
+    private func write(_ entries: [ConfigEntry]) {
+        self.task.cancel()
+        self.task.start {
+            for entry in entries {
+                let key: [String] = [entry.kind.rawValue, entry.documentName]
+                if !self.done.withLock({ $0.contains(key) }) { await self.writer.write(entry) }
+                if Task.isCancelled { return }
+                self.done.withLock { _ = $0.insert(key) }
+            }
+        }
     }
 }

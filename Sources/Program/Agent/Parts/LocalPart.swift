@@ -5,6 +5,7 @@ import HealthChecks
 import LocalAgent
 import NIOPosix
 import Storage
+import Units
 
 /// The node's own services and checks. It starts before all ports open, because clients would take services that are not
 /// loaded yet for lost ones.
@@ -21,6 +22,7 @@ struct LocalPart: NodePart {
         var settings: LocalAgentSettings = RunningAgent.localSettings(
             node.configuration, node.role.cluster.identity, try RunningAgent.probeCredentials(node.configuration))
         settings.slots = slots
+        settings.logsOutputs = settings.checkUpdateInterval < .seconds(300)
         (settings.inheritsStatuses, settings.hasLostRows) = (hasTakenOver, store.hasLostRows && !hasTakenOver)
         let catalog: any CatalogReader =
             switch node.role {
@@ -73,6 +75,7 @@ struct ConfiguredServices: NodePart {
     func start() async throws {
         await self.agent.startChecks()
         try await self.agent.setConfigured(
-            services: self.configuration.serviceDefinitions, checks: self.configuration.checkDefinitions)
+            services: self.configuration.serviceDefinitions, checks: self.configuration.checkDefinitions,
+            places: self.configuration.servicePlaces)
     }
 }

@@ -1,3 +1,4 @@
+import AgentConfig
 import Audit
 import AutoConfig
 import Certificates
@@ -6,6 +7,7 @@ import DNSServer
 import HTTPAPI
 import NIOCore
 import Protocol
+import Replica
 import Server
 
 /// Starts a server, and answers what other nodes forward to it as if it had arrived here directly.
@@ -34,6 +36,10 @@ struct PeerPort: NodePart, ServerServices {
     }
 
     func start() async throws { try await self.server.start(with: self, group: self.group) }
+
+    func prepareReload(to new: AgentConfiguration) -> ReloadStep? {
+        { self.server.tuneSnapshots(threshold: new.replica.snapshotThreshold, trailingLogs: new.replica.trailingLogs) }
+    }
 
     func answer(_ request: PeerHTTPRequest, from node: String) async -> PeerHTTPResponse {
         await self.http.respond(to: request, origin: node)

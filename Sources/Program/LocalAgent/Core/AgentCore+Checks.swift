@@ -46,6 +46,21 @@ extension AgentCore {
         return self.settle(at: now)
     }
 
+    /// The process has stood still for longer than its lease, as on a suspended machine. So its probes' results are from before
+    /// the node's failure. Those checks are critical until they have run again.
+    public mutating func resumed(at now: Instant) -> [AgentDirective] {
+        guard self.isRunning else { return [] }
+        for key in self.rows.checks.keys.sorted() {
+            guard var check = self.rows.checks[key], check.hasRunner, !check.definition.isTTL, !check.definition.isAlias
+            else { continue }
+            check.awaitsResult = false
+            self.run(&check, remaining: .zero, startsWithin: .seconds(1))
+            self.rows.checks[key] = check
+            self.record(.critical, output: "The agent was suspended, and has no new result yet", for: key, at: now)
+        }
+        return self.settle(at: now)
+    }
+
     // MARK: - Status and output
 
     /// Stores a result. A new status is written to the catalog at once. If only the output has changed, the next report to the

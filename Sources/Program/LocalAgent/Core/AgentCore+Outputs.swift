@@ -107,7 +107,7 @@ extension AgentCore {
         for (position, key) in report.checks.enumerated() {
             if behind.contains(UInt32(position)) {
                 self.outputs.outbox.add(key)
-            } else if self.rows.checks[key]?.row.output == report.outputs[position].output {
+            } else if !self.settings.logsOutputs, self.rows.checks[key]?.row.output == report.outputs[position].output {
                 self.rows.checks[key]?.outputDueAt = nil
             }
         }

@@ -207,6 +207,10 @@ extension AgentCore {
 
     /// Somebody may have changed or removed these rows in the catalog. So a registration writes them even if it changes nothing here.
     mutating func rewrite(_ keys: [RowKey]) {
+        if case .reading = self.sync.exchange {
+            let checks: [LocalCheck] = keys.filter(\.isService).flatMap { self.rows.checks(of: $0.id.description) }
+            self.sync.rewritten.formUnion(keys + checks.map { RowKey.check($0.row.id) })
+        }
         for key in keys {
             guard key.isService, let service = self.rows.services[key.id] else {
                 if !key.isService { self.rows.checks[key.id]?.mark.changed() }

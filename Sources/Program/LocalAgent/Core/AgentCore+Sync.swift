@@ -22,6 +22,10 @@ extension AgentCore {
         var readsNewHistory: Bool = false
         /// True if the next write depends on what others have done to this node's rows.
         var readsFirst: Bool = false
+        /// True if the open read is such a one.
+        var isReadingFirst: Bool = false
+        /// The rows that were registered again during the open read. Its result is too old to confirm them.
+        var rewritten: Set<RowKey> = []
         /// Until this time, a write of this agent's previous process may still reach the catalog. The next full sync
         /// after that time corrects its effects and sets this to nil.
         var lateWritesEnd: Instant?
@@ -84,7 +88,9 @@ extension AgentCore {
         if self.sync.isOutdated {
             (self.sync.isOutdated, self.sync.readsNewHistory, self.sync.nextFullSync) = (false, true, now)
         }
-        if now >= self.sync.nextFullSync || self.sync.readsFirst && self.sync.fullSyncs > 0 {
+        let mustRead: Bool = self.sync.readsFirst && self.sync.fullSyncs > 0 && now >= self.sync.retryAt ?? now
+        if now >= self.sync.nextFullSync || mustRead {
+            (self.sync.isReadingFirst, self.sync.rewritten) = (self.sync.readsFirst, [])
             (self.sync.exchange, self.sync.readsFirst) = (.reading, false)
             self.confirmations.asked(at: now)
             self.directives.append(.readCatalog)
@@ -182,6 +188,10 @@ extension AgentCore {
         switch self.sync.exchange {
         case .reading:
             self.trace(.catalogNotRead(reason: reason))
+            if self.sync.isReadingFirst {
+                let delay: Nanoseconds = self.nextRetryDelay()
+                (self.sync.readsFirst, self.sync.retryAt) = (true, now + delay)
+            }
             self.endExchange(isFullSync: true, succeeded: false, at: now)
         case .readingOwner(let write, _):
             // It is unknown why the write was refused. Try it again.
@@ -198,6 +208,13 @@ extension AgentCore {
         }
         let comparison = self.rows.compare(
             with: catalog, comparesOutput: self.settings.checkUpdateInterval == .zero)
+        for key in self.sync.rewritten.sorted() {
+            if key.isService {
+                self.rows.services[key.id]?.mark.invalidate()
+            } else {
+                self.rows.checks[key.id]?.mark.invalidate()
+            }
+        }
         for (key, output) in comparison.outputs { self.noteOutput(output, inRowOf: key) }
         if comparison.tagsChanged { self.stateChanged(at: now) }
         self.settleConfirmations()

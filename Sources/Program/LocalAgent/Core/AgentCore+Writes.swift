@@ -1,4 +1,5 @@
 import APIModel
+import ClusterAPI
 import Protocol
 import Units
 
@@ -30,6 +31,8 @@ extension AgentCore {
         var waitsForCatalog = true
         /// Nil if nobody asks for rights.
         var writer: LocalWriter?
+        /// Set if the request comes from another node.
+        var order: RemovalOrder?
     }
 
     struct Transaction: Sendable {
@@ -150,6 +153,7 @@ extension AgentCore {
                 self.trace(.removesOverdueService(check.row.serviceID, check: check.row.id))
             }
             do throws(LocalAgentError) {
+                if let order = request.order { try self.demandRemovable(order, at: now) }
                 let decided = try self.changes(for: request.what, at: now)
                 if let writer = request.writer {
                     var rights = ChangeRights(of: writer, for: request.what, self.rows)
@@ -194,6 +198,7 @@ extension AgentCore {
         for (request, changes) in transaction.requests {
             if case .removeOverdueService = request.what { self.removedOverdueService(changes) }
             let concerns: [RowKey] = request.what.waitsForCatalog ? self.concerns(of: request.what) : []
+            for key in concerns where key.isService { self.rows.services[key.id]?.registeredAt = now }
             if !concerns.isEmpty { self.rewrite(concerns) }
             guard let token = request.token else { continue }
             if request.waitsForCatalog {

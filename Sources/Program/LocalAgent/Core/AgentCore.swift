@@ -34,6 +34,8 @@ public struct AgentCore: Sendable {
     var pastRemovals: RecentTable<RowKey, String> = RecentTable(limit: 8_192)
     /// The alias checks for services on this machine.
     var localAliases: Set<ByteKey> = []
+    /// The file and line of each service of the configuration, by id.
+    public var servicePlaces: [ByteKey: String] = [:]
     /// When to look again for services that were critical for too long, and whether the catalog still has this node.
     var nextLook = Instant.start
 

@@ -50,6 +50,8 @@ struct LocalService: Sendable {
     var mark: SyncMark
     /// True until the catalog has the tags of a changed registration. They count even with `EnableTagOverride`.
     var hasNewTags: Bool = false
+    /// The time of its last registration over the API, in this process.
+    var registeredAt: Instant?
 }
 
 struct LocalCheck: Sendable {

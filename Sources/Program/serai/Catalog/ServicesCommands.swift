@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import AgentConfig
 import ArgumentParser
@@ -169,6 +170,8 @@ struct ServicesDeregister: AsyncParsableCommand {
         commandName: "deregister", abstract: "Deregisters services by files or -id")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("id"), help: "The instance's id.") var id: String?
+    @Option(name: .customLong("node"), help: "Removes the instance for good from this node, through any agent.")
+    var node: String?
     @Argument(help: "Files of JSON or HCL, or folders of them; - is standard input.") var files: [String] = []
 
     func run() async throws {
@@ -187,12 +190,30 @@ struct ServicesDeregister: AsyncParsableCommand {
         if ids.isEmpty { throw CommandFailure("Service deregistration requires at least one argument or -id.") }
         let client = try self.api.client()
         for id in ids {
+            if let node {
+                try await self.remove(id, from: node, client)
+                continue
+            }
             _ = try await client.demand(
                 .PUT, "/v1/agent/service/deregister/" + PercentEncoding.of(id),
                 failing: "Error deregistering service \"\(id)\"")
             self.api.showStep("Deregistered service: \(id)")
         }
         self.api.showAllDone()
+    }
+
+    private func remove(_ id: String, from node: String, _ client: APIClient) async throws {
+        let body = HCLValue(
+            .object([HCLField("Node", HCLValue(.text(node))), HCLField("ServiceID", HCLValue(.text(id)))]))
+        let answer: RemovalAnswer = try await client.demand(
+            .PUT, "/v1/catalog/remove", body: Array(body.json.utf8), failing: "Error deregistering service \"\(id)\""
+        ).decoded(RemovalAnswer.self)
+        self.api.showStep("Deregistered service: \(id)")
+        if answer.Pending {
+            Output.error(
+                "The agent of \(node) has failed. It deregisters \(id) when it returns, unless one of its files defines it."
+            )
+        }
     }
 }
 

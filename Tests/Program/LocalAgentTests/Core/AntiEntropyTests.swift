@@ -31,6 +31,24 @@ import Units
         #expect(agent.proposed() == ["answer 1"])
     }
 
+    @Test func aReadFromBeforeARegistrationDoesNotConfirmIt() {
+        var agent = Script.synced()
+        _ = (agent.register(service("web"), 1), agent.stored(), agent.proposed())
+        #expect(agent.pass(.seconds(120)) == ["read"])
+        #expect(agent.register(service("web"), 2) == [])
+        #expect(agent.read(self.rows(agent)) == ["propose +web"])
+        #expect(agent.proposed() == ["answer 2"])
+    }
+
+    @Test func tagsAreNotWrittenUntilThoseOfTheCatalogAreKnown() {
+        var agent = Script.synced()
+        let web = service("web") { $0.enableTagOverride = true }
+        _ = (agent.register(web, 1), agent.stored(), agent.proposed())
+        #expect(agent.register(web, 2) == ["read"])
+        #expect(agent.tell { $0.catalogNotRead("no leader", at: $1) } == [])
+        #expect(agent.pass(.seconds(1)) == ["read"])
+    }
+
     @Test func aFullSyncComesLessOftenInALargeCluster() {
         var agent = self.withWeb()
         #expect(agent.pass(.seconds(120)) == ["read"])
