@@ -12,7 +12,7 @@ import re
 import time
 
 import pytest
-from harness import PRODUCTION, Cluster
+from harness import PRODUCTION, ROOT, Cluster
 from harness.clusters import merged
 from harness.consuls import ConsulCluster
 from harness.waiting import SEED
@@ -21,16 +21,8 @@ from sequences import Side, Table
 
 #: Only the node that is asked has these settings.
 OWN = {"node_name": HERE, "dns_config": {"service_ttl": {"*": "7s"}, "node_ttl": "3s", "only_passing": True}}
-#: Patterns for `Difference.line`, each below its reason.
-KNOWN = [
-    # Consul 1.8.7 refuses unknown fields. Later versions ignore most.
-    r"^consul after .*\(misspelt\): outcome: refused for done",
-    # Consul brings a removed service back without its maintenance and other checks, until its next full comparison.
-    r"^consul after REPEAT .*: health/",
-    # Version 0.4.0 acknowledges a registration that the catalog lacks, and ignores harmful misspellings.
-    r"^release after REPEAT .*: health/",
-    r"^release after .*\(misspelt\): outcome: done for refused",
-]
+LIST = ROOT / "Tests/Integration/consul-http/sequences.txt"
+KNOWN = [line for line in LIST.read_text().splitlines() if line and not line.startswith("#")]
 
 
 def is_known(difference):
