@@ -201,12 +201,17 @@ extension Translation {
 
     private mutating func loadSessions(into registry: inout Registry) {
         for var session in self.sessions where registry.node(named: session.node).value != nil {
-            if session.ttl == .zero, session.nodeChecks.contains(Registry.agentCheckID) {
+            let endsWithAgent: Bool = [Registry.agentCheckID, ConsulNode.leaseCheckID].contains {
+                session.nodeChecks.contains($0)
+            }
+            if session.ttl == .zero, endsWithAgent {
                 self.report.remarks.add(
-                    "Sessions without a TTL, which no longer end with their agent",
+                    "Sessions without a TTL, which can't end with their node until Serai's agent runs there",
                     session.name.isEmpty ? session.id : session.name)
             }
             session.keepChecks(in: registry)
+            // The check comes back with the node's agent.
+            if endsWithAgent { session.nodeChecks.insert(Registry.agentCheckID, at: 0) }
             try? registry.load(.session(session))
         }
         self.sessions.removeAll { registry.session($0.id).value == nil }

@@ -218,6 +218,7 @@ def test_an_agent_takes_over_the_data_directory_of_consul_and_leaves_its_files(c
         stays(lambda: server.get("/v1/health/service/web?passing"))
         # The stored default token is that of the service.
         assert machine.get("/v1/kv/app/lock", token=Token())[0]["Session"] == old.session
+        assert server.get(f"/v1/session/info/{old.session}")[0]["NodeChecks"] == ["serfHealth"]
         # A certificate of each side is valid under the root of the other.
         roots = old.answers["/v1/connect/ca/roots"].json()
         leaf = machine.get("/v1/agent/connect/ca/leaf/web", token=old.web)
@@ -235,6 +236,7 @@ def test_an_agent_takes_over_the_data_directory_of_consul_and_leaves_its_files(c
     assert machine.get("/v1/agent/services") == {}
     machine.kill()
     assert files_of(machine.data) == before
+    eventually(lambda: not server.get("/v1/kv/app/lock")[0].get("Session"), what="the lock ends with its node")
 
 
 def test_the_indexes_stay_high_after_a_restart_and_in_a_backup_of_serai(cluster, old, folder):

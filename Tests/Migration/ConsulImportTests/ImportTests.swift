@@ -116,7 +116,7 @@ struct ImportTests {
         #expect(registry.allNodes().value.map(\.name) == ["a"] && registry.checks(onNode: "a").value.isEmpty)
         #expect(registry.services(onNode: "a").map(\.name) == ["web"])
         #expect(registry.instance("w", onNode: "a")?.localityJSON.isEmpty == false)
-        #expect(registry.allSessions().value.map(\.nodeChecks) == [[]])
+        #expect(registry.allSessions().value.map(\.nodeChecks) == [["serfHealth"]])
         let keys = registry.kvEntries(prefix: ByteKey([])).value
         #expect(
             keys.map(\.session) == ["s1", ""] && keys.map(\.lockIndex) == [4, 1] && keys.map(\.modifyIndex) == [9, 9])
