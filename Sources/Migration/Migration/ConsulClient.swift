@@ -62,7 +62,11 @@ public final class ConsulClient: Sendable {
     let access: ConsulAccess
     private let urls: [WebURL]
     private let client: WebClient
-    private let current: Atomic<Int> = Atomic(0)
+    private let servers: Mutex<ConsulServers>
+    /// The requests under way that may be sent again, with the places of their servers.
+    private let repeatable: Mutex<[Task<Result<Reply, ConsulFailure>, Never>: Int]> = Mutex([:])
+
+    private typealias Reply = (head: PeerHTTPResponse, stream: BodyStream?)
 
     /// The bytes of all answers that are being read.
     private let collected: Atomic<Int> = Atomic(0)
@@ -71,6 +75,7 @@ public final class ConsulClient: Sendable {
 
     public init(addresses: [String], access: ConsulAccess) throws(ConsulFailure) {
         (self.addresses, self.access) = (addresses, access)
+        self.servers = Mutex(ConsulServers(count: addresses.count))
         var settings: WebClient.Settings = WebClient.Settings()
         settings.connectTimeout = .seconds(2)
         settings.serverName = access.serverName.isEmpty ? nil : access.serverName
@@ -97,40 +102,112 @@ public final class ConsulClient: Sendable {
         self.client = WebClient(settings: settings)
     }
 
-    /// - Parameter token: nil for the migration's own.
-    private func open(
-        _ method: String, _ target: String, token: String?, body: ByteBuffer, timeout: Nanoseconds
-    ) async throws(ConsulFailure) -> WebResponse {
-        var failure: ConsulFailure = ConsulFailure("", wasSent: false)
-        let first: Int = self.current.load(ordering: .relaxed)
-        for place in (first..<first + self.urls.count).map({ $0 % self.urls.count }) where !failure.wasSent {
-            var request: WebRequest = WebRequest(method, self.urls[place])
-            (request.url.target, request.body) = (target, body)
-            request.timeout = .nanoseconds(Int64(clamping: timeout.rawValue))
-            let token: String = token ?? self.access.token.exposed
-            if !token.isEmpty { request.headers.add(name: "X-Consul-Token", value: token) }
-            do {
-                return try await self.client.send(request)
-            } catch {
-                failure = Self.failure(error, at: self.addresses[place])
-                if Task.isCancelled { break }
-                self.passOver(place)
+    private struct Call: Sendable {
+        var method: String = "GET"
+        var target: String
+        /// Nil for the migration's own.
+        var token: String?
+        var body: ByteBuffer = .init()
+        var timeout: Nanoseconds
+        var isStream: Bool = false
+
+        var isRepeatable: Bool { self.method == "GET" || self.target.hasPrefix("/v1/session/renew/") }
+
+        /// A second wait would outlast the caller's. A blocking query may return early.
+        mutating func stopBlocking() {
+            guard !self.isStream, let mark = self.target.firstIndex(of: "?") else { return }
+            let kept: [Substring] = self.target[mark...].dropFirst().split(separator: "&").filter {
+                !$0.hasPrefix("index=")
+            }
+            self.target = String(self.target[...mark]) + kept.joined(separator: "&")
+            self.timeout = min(self.timeout, .seconds(15))
+        }
+    }
+
+    /// A write goes to another server only if it has certainly had no effect.
+    private func perform(_ call: Call) async throws(ConsulFailure) -> Reply {
+        var call: Call = call
+        var result: Result<Reply, ConsulFailure> = .failure(ConsulFailure("", wasSent: false))
+        var untried: Set<Int> = Set(self.urls.indices)
+        while let place = self.servers.withLock({ $0.order }).first(where: { untried.contains($0) }) {
+            untried.remove(place)
+            if call.isRepeatable, self.urls.count > 1 {
+                result = await self.watchedAttempt(call, at: place)
+            } else {
+                result = await self.attempt(call, at: place)
+            }
+            if Task.isCancelled { break }
+            switch result {
+            case .success(let reply):
+                // Each server has its own limits.
+                if reply.head.status != 429 { return reply }
+            case .failure(let failure):
+                self.servers.withLock { $0.passOver(place) }
+                if failure.wasSent, !call.isRepeatable { throw failure }
+                if failure.wasSent { call.stopBlocking() }
             }
         }
-        throw failure
+        return try result.get()
     }
 
-    private func passOver(_ place: Int) {
-        _ = self.current.compareExchange(expected: place, desired: (place + 1) % self.urls.count, ordering: .relaxed)
+    /// An attempt that `probe` can end.
+    private func watchedAttempt(_ call: Call, at place: Int) async -> Result<Reply, ConsulFailure> {
+        let task: Task<Result<Reply, ConsulFailure>, Never> = Task { await self.attempt(call, at: place) }
+        self.repeatable.withLock { $0[task] = place }
+        defer { self.repeatable.withLock { $0[task] = nil } }
+        return await withTaskCancellationHandler(operation: { await task.value }, onCancel: { task.cancel() })
     }
 
-    /// A server that is cut off from the others still answers. If it knows no leader, later requests go to the next one.
+    private func attempt(_ call: Call, at place: Int) async -> Result<Reply, ConsulFailure> {
+        var request: WebRequest = .init(call.method, self.urls[place])
+        (request.url.target, request.body) = (call.target, call.body)
+        request.timeout = .nanoseconds(Int64(clamping: call.timeout.rawValue))
+        let token: String = call.token ?? self.access.token.exposed
+        if !token.isEmpty { request.headers.add(name: "X-Consul-Token", value: token) }
+        let response: WebResponse
+        do { response = try await self.client.send(request) } catch {
+            return .failure(Self.failure(error, at: self.addresses[place]))
+        }
+        if call.isStream, response.status.code == 200 {
+            let pieces: Pieces = .init(response.body.makeAsyncIterator())
+            return .success((head: Self.head(of: response), stream: BodyStream { try await pieces.iterator.next() }))
+        }
+        do throws(ConsulFailure) {
+            return .success((head: try await self.whole(response), stream: nil))
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    /// Nil if the server is silent or knows none. A server that is cut off from the others still answers.
+    private func leader(at place: Int) async -> String? {
+        let call: Call = .init(target: "/v1/status/leader", timeout: .seconds(2))
+        guard case .success(let reply) = await self.attempt(call, at: place) else { return nil }
+        return reply.head.status == 200 && reply.head.text.contains(":") ? reply.head.text : nil
+    }
+
+    /// Asks the server that gets the requests. If it knows no leader, later ones go to the next server.
     func findsLeader() async -> Bool {
-        let place: Int = self.current.load(ordering: .relaxed)
-        let answer: PeerHTTPResponse? = try? await self.send("GET", "/v1/status/leader", timeout: .seconds(2))
-        if answer?.status == 200, answer?.text.contains(":") == true { return true }
-        self.passOver(place)
+        let place: Int = self.servers.withLock { $0.order.first } ?? 0
+        if await self.leader(at: place) != nil { return true }
+        self.servers.withLock { $0.passOver(place) }
         return false
+    }
+
+    /// Asks all servers. Reads and renewals that wait at a failed one go on at another.
+    /// - Returns: true if any knows a leader.
+    func probe() async -> Bool {
+        let leaders: [Int: String] = await withTaskGroup(of: (Int, String?).self) { group in
+            for place in self.urls.indices { group.addTask { (place, await self.leader(at: place)) } }
+            var found: [Int: String] = [:]
+            for await (place, leader) in group { found[place] = leader }
+            return found
+        }
+        let left: Set<Int> = self.servers.withLock { $0.note(leaders: leaders) }
+        if !left.isEmpty {
+            for (task, place) in self.repeatable.withLock({ $0 }) where left.contains(place) { task.cancel() }
+        }
+        return !leaders.isEmpty
     }
 
     private static func failure(_ error: any Error, at address: String) -> ConsulFailure {
@@ -148,6 +225,10 @@ public final class ConsulClient: Sendable {
     private static func advice(_ error: any Error) -> String {
         let text: String = "\(error)"
         if text.contains("CERTIFICATE_VERIFY_FAILED") { return "its certificate is not trusted. Give -consul-ca-file" }
+        if text.contains("failedToValidateHostname") {
+            return "its certificate has another name. Give -consul-tls-server-name, such as server.dc1.consul"
+        }
+        if error is CancellationError { return "it is silent, or has no leader" }
         if text.contains("WRONG_VERSION_NUMBER") { return "the port does not speak TLS" }
         return text.contains("ALERT_")
             ? "it refuses this client. Give -consul-client-cert and -consul-client-key" : text
@@ -158,7 +239,7 @@ public final class ConsulClient: Sendable {
         _ method: String, _ target: String, token: String? = nil, body: ByteBuffer = ByteBuffer(),
         timeout: Nanoseconds = .seconds(10)
     ) async throws(ConsulFailure) -> PeerHTTPResponse {
-        try await self.whole(try await self.open(method, target, token: token, body: body, timeout: timeout))
+        try await self.perform(Call(method: method, target: target, token: token, body: body, timeout: timeout)).head
     }
 
     private static func head(of response: WebResponse) -> PeerHTTPResponse {
@@ -191,11 +272,9 @@ public final class ConsulClient: Sendable {
 
     /// - Returns: no stream unless the status is 200. The answer has its body then.
     func stream(_ target: String, token: String?) async throws(ConsulFailure) -> (PeerHTTPResponse, BodyStream?) {
-        let response: WebResponse = try await self.open(
-            "GET", target, token: token, body: ByteBuffer(), timeout: .seconds(900))
-        guard response.status.code == 200 else { return (try await self.whole(response), nil) }
-        let pieces: Pieces = Pieces(response.body.makeAsyncIterator())
-        return (Self.head(of: response), BodyStream { try await pieces.iterator.next() })
+        let reply: Reply = try await self.perform(
+            Call(target: target, token: token, timeout: .seconds(900), isStream: true))
+        return (reply.head, reply.stream)
     }
 
     /// Throws unless the status is 200.
@@ -231,13 +310,19 @@ public final class ConsulClient: Sendable {
         guard answer.status == 200 || answer.status == 403 else {
             throw self.refusal("GET", "/v1/acl/token/self", Int(answer.status), answer.text)
         }
-        let policies: [JSONValue] = answer.status == 200 ? try answer.json[field: "Policies"].elements : []
-        guard policies.contains(where: { $0.text("ID") == "00000000-0000-0000-0000-000000000001" }) else {
-            throw ConsulFailure(
-                "the token for Consul is missing, unknown there, or lacks the policy global-management. Name one that has it with "
-                    + "-consul-token-file, or run serai migrate start again with it", status: 403)
+        let token: JSONValue = answer.status == 200 ? try answer.json : .null
+        func manages(_ holder: JSONValue) -> Bool {
+            holder[field: "Policies"].elements.contains { $0.text("ID") == "00000000-0000-0000-0000-000000000001" }
         }
-        return true
+        if manages(token) { return true }
+        for link in token[field: "Roles"].elements {
+            let role: PeerHTTPResponse = try await self.send(
+                "GET", "/v1/acl/role/\(PercentEncoding.of(link.text("ID")))")
+            if role.status == 200, manages(try role.json) { return true }
+        }
+        throw ConsulFailure(
+            "the token for Consul is missing, unknown there, or lacks the policy global-management. Name one that has it with "
+                + "-consul-token-file, or run serai migrate start again with it", status: 403)
     }
 
     /// Returns everything that Consul holds, from a backup that its leader makes now.

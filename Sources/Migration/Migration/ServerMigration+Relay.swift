@@ -80,6 +80,10 @@ extension ServerMigration: Relay {
                 throw APIError(
                     400, "Consul owns the data until serai migrate finish, and knows no TTL of a registration")
             }
+            if request.relayedRoute?.pattern.description == "/v1/catalog/remove" {
+                throw APIError(
+                    409, "Consul owns the data until serai migrate finish: deregister the instance at its agent")
+            }
             // Count first: whoever begins the pause after the next read will wait for this write.
             self.state.withLock { $0.writesUnderWay += 1 }
             let answer: PeerHTTPResponse?
@@ -218,7 +222,7 @@ extension ServerMigration: Relay {
             consistency == .stale ? try await self.record(.stale, api) : try await self.record(after: [.copying], api)
         guard after != nil else { return nil }
         switch result {
-        case .success(let answer): return api.decode(answer)
+        case .success(let answer): return hasFallback && answer.status == 429 ? nil : api.decode(answer)
         case .failure(let failure):
             if hasFallback { return nil }
             throw APIError(500, "\(failure). It owns the data until serai migrate finish")

@@ -128,11 +128,16 @@ public final class ServerMigration: Sendable {
     /// A blocking query can't tell a Consul that has nothing new from one that is cut off.
     private func probe() async {
         var failures: Int = 0
+        var reachedAt: Instant = SystemClock.now()
         repeat {
             guard let record = self.look()?.record, let client = try? self.client(for: record) else { continue }
-            failures = await client.findsLeader() ? 0 : failures + 1
+            failures = await client.probe() ? 0 : failures + 1
+            if failures == 0 { reachedAt = SystemClock.now() }
             self.state.withLock { $0.isReachable = failures <= client.addresses.count }
             if failures > client.addresses.count { self.interrupt { $0 == .discovery } }
+            // The holder of a lock must hear of this before its session ends. With the shortest TTL of 10 s, that is 20 s after
+            // a renewal, which may be 5 s old. An election is over sooner.
+            if failures > 1, SystemClock.now().since(reachedAt) >= .seconds(10) { self.interrupt { _ in true } }
         } while await pause(.milliseconds(failures == 0 ? 1000 : 250))
     }
 
