@@ -43,16 +43,23 @@ extension ConsulClient {
 public struct ConsulFacts: Sendable {
     public private(set) var version: String = ""
     public private(set) var datacenter: String = ""
-    /// `allow` or `deny`. Nil without access control.
-    public private(set) var defaultPolicy: String?
-    /// The default for calls that no intention matches.
-    public private(set) var defaultIntention: String = "allow"
+    public private(set) var settings: ConsulSettings = .init()
     public private(set) var members: [ByteKey: ConsulMember] = [:]
     /// The nodes that a migration has registered in Consul.
     private(set) var nodesOfSerai: [String] = []
     /// A migration can't begin with these.
     public private(set) var obstacles: [String] = []
     public private(set) var remarks: [String] = []
+    private var otherDatacenters: Set<String> = []
+
+    /// A new migration can't begin with these. One that runs may still get other addresses.
+    public var refusals: [String] {
+        if self.otherDatacenters.isEmpty { return [] }
+        return [
+            "Consul is federated with \(listing(self.otherDatacenters)), and a federation can't move yet. Moved machines "
+                + "would lose the other datacenters, and the tokens that only the primary has"
+        ]
+    }
 
     /// Below this, the blocking queries of a few dozen machines use up the connections.
     private static let enoughConnections: UInt64 = 2000
@@ -73,10 +80,8 @@ public struct ConsulFacts: Sendable {
                 "Moved machines depend on this one address. Repeat -consul for each of the \(servers) servers")
         }
         let others: [String] = try await client.json("/v1/catalog/datacenters").elements.compactMap(\.text)
-            .filter { $0 != self.datacenter }
-        if !others.isEmpty {
-            self.remarks.append("Serai has one datacenter. Moved machines lose their way to: \(listing(others))")
-        }
+        self.otherDatacenters = self.otherDatacenters.union(others).subtracting([self.datacenter, ""])
+        self.remarks += self.settings.remarks
     }
 
     private mutating func inspect(_ own: JSONValue, at address: String, hasAccessControl: Bool) {
@@ -89,34 +94,63 @@ public struct ConsulFacts: Sendable {
             self.obstacles.append("\(address) is in another datacenter than \(self.datacenter)")
         }
         (self.version, self.datacenter) = (config.text("Version"), config.text("Datacenter"))
-        // Consul 1.11 has moved the setting.
-        let policy: String =
-            details.text("ACLDefaultPolicy") + details[field: "ACLResolverSettings"].text("ACLDefaultPolicy")
-        self.defaultPolicy = hasAccessControl ? policy : nil
-        let intention: String = details.text("DefaultIntentionPolicy")
-        self.defaultIntention = intention.isEmpty ? self.defaultPolicy ?? "allow" : intention
+        self.settings.add(own, hasAccessControl: hasAccessControl)
+        // A secondary does not list a primary that it has not reached.
+        self.otherDatacenters.insert(details.text("PrimaryDatacenter"))
         let connections: UInt64 = details.number("HTTPMaxConnsPerClient")
         if (1..<Self.enoughConnections).contains(connections) {
             self.remarks.append(
-                "\(address) takes \(connections) connections from one address, and each blocking query of a moved machine "
-                    + "needs one. Raise limits.http_max_conns_per_client there to 10000, and run consul reload")
+                "\(address) has started with a limit of \(connections) connections from one address, and each blocking query of a moved machine "
+                    + "needs one. Raise limits.http_max_conns_per_client there to 10000, and run consul reload. "
+                    + "Consul shows the old number until its next start")
         }
-    }
-
-    /// The settings of Serai's servers that must be as in Consul.
-    public var settings: [String] {
-        Self.settings(datacenter: self.datacenter, policy: self.defaultPolicy, intention: self.defaultIntention)
-    }
-
-    static func settings(datacenter: String, policy: String?, intention: String) -> [String] {
-        let access: [String] =
-            policy.map { ["acl.enabled = true", "acl.default_policy = \"\($0)\""] } ?? []
-        return ["datacenter = \"\(datacenter)\""] + (access.isEmpty ? ["acl.enabled = false"] : access)
-            + ["default_intention_policy = \"\(intention)\""]
     }
 }
 
 extension Translation {
+    /// Proxies that get their configuration from Consul's servers. Nil if there are none.
+    public var dataplaneObstacle: String? {
+        var names: [String] = []
+        for node in self.state.catalog.nodes.values
+        where node.gossipCheck == nil && node.checks[ConsulNode.key(ConsulNode.leaseCheckID)] == nil {
+            names += node.services.values.filter { !$0.kind.isEmpty }.map { "\($0.id) on \(node.row.name)" }
+        }
+        if names.isEmpty { return nil }
+        return
+            "These proxies have no agent, as with consul-dataplane, and Serai can't configure them: \(listing(names)). "
+            + "Register them with a client agent, or deregister them"
+    }
+
+    /// An extension may refuse calls, as `ext-authz` does. Nil if no config entry has one.
+    public var extensionObstacle: String? {
+        let entries: [JSONValue] = (self.state.records[.entry] ?? []).filter { !$0[field: "EnvoyExtensions"].isEmpty }
+        if entries.isEmpty { return nil }
+        let names: [String] = entries.map { "\($0.text("Kind"))/\($0.text("Name"))" }
+        return "A sidecar would lose its EnvoyExtensions when its machine moves. Remove them from: \(listing(names))"
+    }
+
+    /// The programs that use a server of Consul as their agent. Servers don't move, so these stop the finish.
+    public var usersOfServers: [String] {
+        let nodes: [ByteKey: ConsulNode] = self.state.catalog.nodes
+        let services: [String] = nodes.values.filter(\.isServer).flatMap { node in
+            node.services.values.map { "\($0.id) on \(node.row.name)" }
+        }
+        let sessions: [String] = self.sessions.filter { nodes[ConsulNode.key($0.node)]?.isServer == true }
+            .map { "\($0.name.isEmpty ? $0.id : $0.name) on \($0.node)" }
+        var found: [String] = []
+        if !services.isEmpty {
+            found.append(
+                "Services are registered with Consul's servers: \(listing(services)). Register them with an agent of Serai instead"
+            )
+        }
+        if !sessions.isEmpty {
+            found.append(
+                "Clients of Consul's servers hold sessions: \(listing(sessions)). Give these clients the address of an agent of Serai"
+            )
+        }
+        return found
+    }
+
     /// Nil if the proxies of both sides will accept each other, or if there are none.
     public var meshObstacle: String? {
         let hasProxies: Bool = self.state.catalog.nodes.values.contains { node in

@@ -15,6 +15,8 @@ struct MigrationRecord: Sendable, Equatable, Codable {
     var indexFloor: UInt64 = 0
     /// An index that Consul has had. A lower one comes from another cluster.
     var consulIndex: UInt64 = 0
+    /// True from a repeated start until the next copy: Consul may have been rebuilt from a backup, with a lower index.
+    var mayGoBack: Bool?
     /// The finish that is asked for. The leader carries it out, so a new leader goes on with it.
     var finish: FinishRequest?
     var attempts: Int = 0
@@ -23,7 +25,7 @@ struct MigrationRecord: Sendable, Equatable, Codable {
     var modifyIndex: UInt64 = 0
 
     private enum CodingKeys: String, CodingKey {
-        case phase, addresses, sealedAccess, indexFloor, consulIndex, finish, attempts, outcome
+        case phase, addresses, sealedAccess, indexFloor, consulIndex, mayGoBack, finish, attempts, outcome
     }
 
     static let kind: String = "migration"

@@ -26,13 +26,18 @@ public struct MigrationRoutes: Sendable {
             Route(.put, "/v1/operator/migration", self.start, of: .operator, needs: .single(.write, .acl)),
             Route(.put, "/v1/operator/migration/finish", self.finish, of: .operator, needs: .single(.write, .acl)),
             Route(.get, MigrationPath.phase, self.phase, of: .status, needs: .free, audit: .internalCall),
-            self.forServers(MigrationPath.copy) { migration, _ in
+            self.forServers(MigrationPath.copy) { migration, _, _ in
                 await migration.state.withLock { $0.mirror }?.catchUp(within: .seconds(4))
                 return true
             },
-            self.forServers(MigrationPath.active) { migration, _ in migration.isActive.load(ordering: .relaxed) },
-            self.forServers(MigrationPath.writes) { migration, _ in await migration.passedWrites() },
-            self.forServers(MigrationPath.status) { await $0.status(isFresh: $1.query.has("fresh")) },
+            self.forServers(MigrationPath.active) { migration, request, api in
+                if request.query.has("settings") { return Self.settings(of: api) }
+                return migration.isActive.load(ordering: .relaxed)
+            },
+            self.forServers(MigrationPath.writes) { migration, _, _ in await migration.passedWrites() },
+            self.forServers(MigrationPath.status) { migration, request, _ in
+                await migration.status(isFresh: request.query.has("fresh"))
+            },
         ]
     }
 
@@ -44,7 +49,8 @@ public struct MigrationRoutes: Sendable {
     }
 
     private func forServers(
-        _ path: StaticString, _ answer: @escaping @Sendable (ServerMigration, APIRequest) async -> any Encodable
+        _ path: StaticString,
+        _ answer: @escaping @Sendable (ServerMigration, APIRequest, HTTPAPI) async -> any Encodable
     ) -> Route {
         let handler: Route.Handler = { api, request async throws(APIError) in
             let status: PeerRaftStatus? = request.isFromAgent ? try? await api.server.raftStatus() : nil
@@ -52,7 +58,7 @@ public struct MigrationRoutes: Sendable {
             guard members.contains(where: { NodeID($0.id).uuid == request.originID }) else {
                 throw APIError(403, "only servers can use this route")
             }
-            return Self.answer(await answer(try self.server, request))
+            return Self.answer(await answer(try self.server, request, api))
         }
         return Route(
             .put, path, handler, of: .status, needs: .agents, answeredBy: .thisNodeAlsoForAgents, audit: .internalCall)
@@ -77,9 +83,10 @@ public struct MigrationRoutes: Sendable {
         let registry: Registry = try await api.view(.default).registry
         let record: MigrationRecord? = MigrationRecord(in: registry)
         let node: Node? = request.origin.flatMap { registry.node(named: $0).value }
+        let isReachable: Bool = self.migration?.state.withLock { $0.isReachable } ?? true
         return Self.answer([
             "Phase": record?.phase.rawValue ?? "none", "Finish": record?.finish == nil ? "none" : "asked",
-            "Node": node == nil ? "unknown" : "known",
+            "Node": node == nil ? "unknown" : "known", "Consul": isReachable ? "reachable" : "away",
         ])
     }
 
@@ -94,6 +101,7 @@ public struct MigrationRoutes: Sendable {
     }
 
     private func finish(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        if request.query.has("cancel") { return try await self.cancelFinish(api, request) }
         let wish: FinishRequest = try Self.body(request)
         guard (100...600_000).contains(wish.pauseMilliseconds), wish.watchMilliseconds <= 3_600_000 else {
             throw APIError(400, "the pause must be from 100ms to 10m, and the watch at most 1h")
@@ -103,10 +111,31 @@ public struct MigrationRoutes: Sendable {
         }
         // Whoever asks while one is under way waits for that one.
         guard record.phase == .following, record.finish == nil else { return Self.answer(record.finish ?? wish) }
+        // From now on Serai's settings decide. Either side may have got others since the start.
+        var settings: ConsulSettings = .init()
+        do {
+            let client: ConsulClient = try self.server.client(for: record)
+            let hasAccessControl: Bool = try await client.demandAllRights()
+            settings.add(try await client.json("/v1/agent/self"), hasAccessControl: hasAccessControl)
+        } catch {
+            throw APIError(409, "\(error). Consul stays the owner")
+        }
+        let lacking: [String] = try await self.lacking(settings, api)
+        guard lacking.isEmpty else { throw APIError(409, lacking.joined(separator: "\n")) }
         var next: MigrationRecord = record
         (next.finish, next.outcome, next.attempts) = (wish, nil, 0)
         try await Self.store(next, over: record.modifyIndex, api, request)
         return Self.answer(wish)
+    }
+
+    /// Does nothing if the finish with this id is over.
+    private func cancelFinish(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        if let record = MigrationRecord(in: try await api.view(.default).registry), let finish = record.finish,
+            UInt32(request.query["cancel"]) == finish.id
+        {
+            try await Self.store(record.refusing(["The finish was cancelled"]), over: record.modifyIndex, api, request)
+        }
+        return .empty
     }
 
     private static func store(_ record: MigrationRecord, over index: UInt64, _ api: HTTPAPI, _ request: APIRequest)
@@ -134,7 +163,13 @@ public struct MigrationRoutes: Sendable {
         } catch {
             throw APIError(400, "on Serai's server \(api.cluster.identity.nodeName): \(error)")
         }
-        let obstacles: [String] = facts.obstacles + Self.obstacles(facts, registry, api, isNew: record.modifyIndex == 0)
+        var obstacles: [String] = facts.obstacles
+        obstacles += try await self.lacking(facts.settings, api)
+        if record.modifyIndex == 0 {
+            obstacles += Self.obstaclesToFirstStart(facts, registry)
+        } else {
+            record.mayGoBack = true
+        }
         guard obstacles.isEmpty else { throw APIError(409, obstacles.joined(separator: "\n")) }
         record.addresses = wish.addresses
         do { record.sealedAccess = try wish.access.sealed(try api.server.tokenSecrets) } catch {
@@ -144,17 +179,35 @@ public struct MigrationRoutes: Sendable {
         return .empty
     }
 
-    private static func obstacles(_ facts: ConsulFacts, _ registry: Registry, _ api: HTTPAPI, isNew: Bool) -> [String] {
-        var found: [String] = []
-        let policy: String? = api.callers.isEnabled ? api.defaultPolicy : nil
-        let own: [String] = ConsulFacts.settings(
-            datacenter: api.cluster.identity.datacenter, policy: policy,
+    /// This server's values for `ConsulSettings.lacking`.
+    private static func settings(of api: HTTPAPI) -> [String: String] {
+        var own: [String: String] = ConsulSettings.basics(
+            datacenter: api.cluster.identity.datacenter, policy: api.callers.isEnabled ? api.defaultPolicy : nil,
             intention: api.settings.intentionFallback.rawValue)
-        let lacking: [String] = facts.settings.filter { !own.contains($0) }
-        if !lacking.isEmpty {
-            found.append("Serai's servers need Consul's settings: \(lacking.joined(separator: ", "))")
+        own["acl.enable_key_list_policy"] = "\(api.settings.listsKeysByRight)"
+        own["http_config.block_endpoints"] = ConsulSettings.hcl(.array(api.settings.blockedPaths.map { .string($0) }))
+        if api.settings.mayWrite != nil { own["http_config.allow_write_http_from"] = "" }
+        return own
+    }
+
+    /// Each server decides about access by its own settings. One that is down, or of an older version, does not tell them.
+    private func lacking(_ wanted: ConsulSettings, _ api: HTTPAPI) async throws(APIError) -> [String] {
+        var all: [String: [String: String]] = [api.cluster.identity.nodeName: Self.settings(of: api)]
+        let others: [OtherServer] = try await self.server.cluster.askOthers(
+            MigrationPath.request("PUT", MigrationPath.active, "?settings"), timeout: .seconds(2))
+        for other in others {
+            all[other.name] = other.answer.flatMap { try? JSONDecoder().decode([String: String].self, from: $0.body) }
         }
-        guard isNew else { return found }
+        var servers: [String: [String]] = [:]
+        for (name, own) in all {
+            let lines: [String] = ConsulSettings.file(of: wanted.lacking(in: own))
+            if !lines.isEmpty { servers[lines.joined(separator: ", "), default: []].append(name) }
+        }
+        return servers.map { "Serai's servers need Consul's settings, on \(listing($0.value)): \($0.key)" }.sorted()
+    }
+
+    private static func obstaclesToFirstStart(_ facts: ConsulFacts, _ registry: Registry) -> [String] {
+        var found: [String] = facts.refusals
         let nodes: [Node] = registry.allNodes().value
         let twins: [String] = nodes.map(\.name).filter { facts.members[ConsulNode.key($0)] != nil }
         if !twins.isEmpty {

@@ -40,6 +40,7 @@ extension Mirror {
         while SystemClock.now() < end {
             self.state.withLock { $0.activity = "looking for writes that bypass Serai" }
             guard await pause(.milliseconds(100)) else { throw CancellationError() }
+            guard try await self.newest().record.finish == request else { throw Outdated() }
             if self.state.withLock({ $0.wanted > $0.copied }) { try await self.copy() }
         }
         let began: Instant = SystemClock.now()
@@ -133,17 +134,7 @@ extension Mirror {
         add(nodes.filter { $0.value.gossipCheck != nil && members[$0.key] == nil }.map(\.value.row.name)) {
             "Consul's catalog has agents that its gossip lacks: \($0). See consul members on each server, and try again"
         }
-        add(
-            nodes.values.filter(\.isServer).flatMap { node in
-                node.services.values.map { "\($0.id) on \(node.row.name)" }
-            }
-        ) {
-            "Services are registered with Consul's servers: \($0). Register them with an agent of Serai instead"
-        }
-        let direct: [Session] = now.sessions.filter { nodes[ConsulNode.key($0.node)]?.isServer == true }
-        add(direct.map { "\($0.name.isEmpty ? $0.id : $0.name) on \($0.node)" }) {
-            "Clients of Consul's servers hold sessions: \($0). Give these clients the address of an agent of Serai"
-        }
+        found += now.usersOfServers
         if let earlier {
             let changes: [String] = try await NIOThreadPool.singleton.runIfActive {
                 passed.others(from: earlier, to: now)
@@ -153,6 +144,7 @@ extension Mirror {
             }
         }
         if !request.leavesOut {
+            if let obstacle = now.dataplaneObstacle { found.append("\(obstacle), or accept it with -leave-out") }
             found += now.report.leftOut.map { note in
                 let names: String = note.names.first.isEmpty ? "" : " (\(listing(note.names.first)))"
                 return "This would be lost: \(note.text)\(names). Change it in Consul, or accept it with -leave-out"

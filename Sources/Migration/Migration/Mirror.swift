@@ -196,10 +196,7 @@ final class Mirror: Sendable {
             let total: Int = bytes.add(count, ordering: .relaxed).newValue
             if total > 1 << 20 { self.state.withLock { $0.activity = "reading Consul's backup: \(total >> 20) MiB" } }
         }
-        guard state.index >= max(record.consulIndex, self.state.withLock { $0.consulIndex }) else {
-            throw ConsulFailure(
-                "Consul's index has gone back to \(state.index): another cluster answers at its address")
-        }
+        try await self.demandSameCluster(state, &record)
         // Consul may go on for a while without a copy.
         if state.index + 10_000_000 >= record.indexFloor {
             var raised: MigrationRecord = record
@@ -214,6 +211,42 @@ final class Mirror: Sendable {
             datacenter: self.cluster.identity.datacenter,
             now: SystemClock.wallTime())
         return try await NIOThreadPool.singleton.runIfActive { Translation(state, for: target) }
+    }
+
+    /// The copy may be all that is left of a lost Consul. So an empty or foreign one must not replace it.
+    private func demandSameCluster(_ state: ConsulState, _ record: inout MigrationRecord) async throws {
+        let known: UInt64 = max(record.consulIndex, self.state.withLock { $0.consulIndex })
+        if state.index < known {
+            guard record.mayGoBack == true else {
+                throw ConsulFailure(
+                    "Consul's index has gone back to \(state.index): another cluster answers at its address. If you have "
+                        + "restored a backup there, run serai migrate start again")
+            }
+            let present: Registry = try await self.newest().registry
+            let isRelated: Bool = try await NIOThreadPool.singleton.runIfActive {
+                present.kvCount == 0 || !Self.births(in: present).isDisjoint(with: Self.births(in: state.keys))
+            }
+            guard isRelated else {
+                throw ConsulFailure(
+                    "Consul's index has gone back to \(state.index), and it has none of the copy's keys. Restore its backup there"
+                )
+            }
+        }
+        guard record.mayGoBack == true else { return }
+        var next: MigrationRecord = record
+        (next.mayGoBack, next.consulIndex) = (nil, state.index)
+        guard let stored = try await record.replace(by: next, in: self.cluster) else { throw Outdated() }
+        record = stored
+        self.state.withLock { $0.consulIndex = state.index }
+    }
+
+    /// The keys with the indexes of their creation. A restore keeps both.
+    private static func births(in registry: Registry) -> Set<String> {
+        var found: Set<String> = []
+        registry.forEachRow(.restorable) { row in
+            if case .kv(let entry) = row { found.insert("\(entry.createIndex) \(entry.key.description)") }
+        }
+        return found
     }
 
     /// Writes the difference, and compares both sides afterwards.

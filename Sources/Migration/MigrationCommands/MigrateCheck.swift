@@ -27,11 +27,15 @@ struct Findings: Encodable {
         case report = "Import"
     }
 
-    init(_ request: StartRequest) async throws {
+    /// Each step stops for less than the one before, and remarks on the rest.
+    enum Step { case check, firstStart, laterStart }
+
+    init(_ request: StartRequest, for step: Step) async throws {
         defer { Progress.show("") }
         do throws(ConsulFailure) {
             let client: ConsulClient = try ConsulClient(addresses: request.addresses, access: request.access)
             let facts: ConsulFacts = try await ConsulFacts(of: client)
+            var (refusals, forFinish): ([String], [String]) = (facts.refusals, [])
             if !facts.obstacles.isEmpty {
                 (self.obstacles, self.report) = (facts.obstacles, ImportReport())
             } else {
@@ -41,9 +45,15 @@ struct Findings: Encodable {
                 }
                 let translation: Translation = Translation(state, for: .init(now: SystemClock.wallTime()))
                 (self.obstacles, self.report) = (translation.meshObstacle.map { [$0] } ?? [], translation.report)
+                if let obstacle = translation.dataplaneObstacle { refusals.append(obstacle) }
+                if let obstacle = translation.extensionObstacle { refusals.append(obstacle) }
+                forFinish = translation.usersOfServers.map { "\($0), before the finish. Or move with a backup" }
             }
-            for remark in facts.remarks { self.report.remarks.add(remark) }
-            (self.version, self.settings) = (facts.version, facts.settings)
+            var remarks: [String] = facts.remarks
+            if step == .laterStart { remarks += refusals } else { self.obstacles += refusals }
+            if step == .check { self.obstacles += forFinish } else { remarks += forFinish }
+            for remark in remarks { self.report.remarks.add(remark) }
+            (self.version, self.settings) = (facts.version, facts.settings.lines)
             self.servers = facts.members.values.count(where: \.isServer)
             self.agents = facts.members.count - self.servers
         } catch {
@@ -70,22 +80,34 @@ struct MigrateCheck: AsyncParsableCommand {
     @Argument(help: "The configuration of one of Consul's client agents: files and folders.") var paths: [String] = []
 
     func run() async throws {
-        var findings: Findings = try await Findings(try self.consul.request(token: try self.api.client().token))
+        var findings: Findings = try await Findings(
+            try self.consul.request(token: try self.api.client().token), for: .check)
         if !self.paths.isEmpty {
             let found: AgentConfiguration = AgentConfiguration.examine(consulPaths: self.paths)
-            findings.obstacles += found.problems.map(\.description)
+            for problem in found.problems {
+                // A flag may give it. The move reads the flags, too.
+                if case .invalid("data_dir", _, _) = problem, found.dataDirectory.isEmpty { continue }
+                findings.obstacles.append(problem.description)
+            }
+            if found.ports.grpc != nil, found.ports.https != nil {
+                findings.report.remarks.add(
+                    "Consul before 1.14 has TLS on ports.grpc beside ports.https. Serai has none there")
+            }
             for warning in found.warnings { findings.report.remarks.add(warning) }
             if found.warnings.contains(where: { $0.contains("auto_encrypt") || $0.contains("auto_config") }) {
                 findings.report.remarks.add(
-                    "Without a cert_file, clients of a moved agent's HTTPS port must trust Serai's ca.pem")
+                    "Without a cert_file, clients of a moved agent's HTTPS port and of grpc_tls must trust Serai's ca.pem"
+                )
             }
             if !found.warnings.isEmpty {
                 findings.report.remarks.add(
                     "Change these files only after the finish. The way back needs them as they are")
             }
         }
-        let lines: [String] =
-            findings.lines + ImportText.section("Serai's servers need these settings:", findings.settings)
+        let settings: [String] = ConsulSettings.file(of: findings.settings).map {
+            "  " + Output.harmless($0, atMost: 65_536)
+        }
+        let lines: [String] = findings.lines + ["", "Serai's servers need these settings:"] + settings
         Output.line(self.api.format == .json ? try JSONText.of(findings) : lines.joined(separator: "\n"))
         if !findings.obstacles.isEmpty || !findings.report.leftOut.isEmpty { throw CommandFailure("", code: 2) }
     }

@@ -1,15 +1,20 @@
 import APIClient
 import ArgumentParser
+import Glibc
 import Migration
+import NIOCore
+import Synchronization
 import Terminal
 import Units
+
+private let isInterrupted: Atomic<Bool> = .init(false)
 
 struct MigrateFinish: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "finish", abstract: "Makes Serai the owner of all data. There is no way back after it",
         discussion: """
             Refuses while Consul has client agents or other writers. Then it holds writes for a moment, copies the rest, compares \
-            both sides, and takes over. Serai's leader does the work, so it goes on if this command is interrupted.
+            both sides, and takes over. Ctrl-C cancels it. If this command ends in another way, Serai's leader goes on.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(
@@ -28,11 +33,17 @@ struct MigrateFinish: AsyncParsableCommand {
             id: .random(in: 1 ... .max), watchMilliseconds: try Self.milliseconds(self.watch, "-watch"),
             pauseMilliseconds: try Self.milliseconds(self.pause, "-max-pause"), leavesOut: self.leavesOut)
         let client: APIClient = try self.api.client()
+        // The handler must not be the first to use the variable, which is made lazily.
+        isInterrupted.store(false, ordering: .relaxed)
+        signal(SIGINT) { _ in
+            isInterrupted.store(true, ordering: .relaxed)
+            signal(SIGINT, SIG_DFL)
+        }
         let asked: FinishRequest = try await client.putMigration(
             "/finish", wish, failing: "Error finishing the migration"
         )
         .decoded(FinishRequest.self)
-        Output.error("Serai's leader is finishing the migration. It goes on if this command is interrupted.")
+        Output.error("Serai's leader is finishing the migration. Ctrl-C cancels that.")
         let outcome: FinishOutcome = try await self.outcome(of: asked, client)
         if self.api.format == .json { Output.line(try JSONText.of(outcome)) }
         guard outcome.obstacles.isEmpty else {
@@ -53,11 +64,23 @@ struct MigrateFinish: AsyncParsableCommand {
         return UInt32(clamping: time.rawValue / 1_000_000)
     }
 
+    /// The outcome tells whether it came in time. Servers of older versions refuse the empty body.
+    private func cancel(_ request: FinishRequest, _ client: APIClient) async throws {
+        let reply: AgentReply? = try? await client.respond(
+            .PUT, APIClient.migration + "/finish", query: [("cancel", "\(request.id)")], body: nil,
+            timeout: .seconds(20))
+        guard reply?.status == 200 else {
+            throw CommandFailure(
+                "Error! The finish could not be cancelled. See \(Invocation.programName) migrate status.")
+        }
+    }
+
     /// Waits through an election, and through the loss of a server.
     private func outcome(of request: FinishRequest, _ client: APIClient) async throws -> FinishOutcome {
         var answered: ContinuousClock.Instant = .now
         defer { Progress.show("") }
         while true {
+            if isInterrupted.exchange(false, ordering: .relaxed) { try await self.cancel(request, client) }
             do {
                 let status: MigrationStatus = try await client.migrationStatus()
                 if let outcome = status.outcome, outcome.id == request.id || status.phase == .finished {

@@ -17,7 +17,8 @@ struct MigrateStart: AsyncParsableCommand {
     func run() async throws {
         let client: APIClient = try self.api.client()
         let request: StartRequest = try self.consul.request(token: client.token)
-        let findings: Findings = try await Findings(request)
+        let isRunning: Bool = (try? await client.migrationStatus())?.phase != nil
+        let findings: Findings = try await Findings(request, for: isRunning ? .laterStart : .firstStart)
         if self.api.format == .pretty || !findings.obstacles.isEmpty {
             Output.error(findings.lines.joined(separator: "\n") + "\n")
         }
