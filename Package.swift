@@ -420,7 +420,7 @@ let modules: [Module] = [
         imports: [
             "Units", "JSON", "Processes", "Storage", "Certificates", "APIClient", "ConsulGossip", "ClusterAPI",
             "LocalAgent", "RestorePreview", "ConsulTakeover", "ConsulImport", "Migration", "AgentConfig", "Agent",
-            "Terminal", "Files", "APIModel",
+            "Terminal", "Files", "APIModel", "Sockets",
         ], products: [arguments, nioPosix, logging, nioCore], tested: false, optimized: false),
     Module(
         path: "Program/serai",

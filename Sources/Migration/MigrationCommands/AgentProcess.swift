@@ -110,7 +110,7 @@ struct AgentProcess: Sendable {
         guard Glibc.kill(id, SIGKILL) == 0 || errno == ESRCH else {
             throw CommandFailure("Error! Process \(id) can't be stopped: run this as root")
         }
-        for _ in 0..<1000 where self.isRunning(id) { try await Task.sleep(for: .milliseconds(5)) }
+        try await waitUntil(atMost: .seconds(5)) { !self.isRunning(id) }
     }
 
     /// A process that only waits for its parent has one thread, and no files.

@@ -17,6 +17,7 @@ import Migration
 import NIOCore
 import NIOPosix
 import Processes
+import Sockets
 import Storage
 import Terminal
 import Units
@@ -42,10 +43,20 @@ struct MigrateNode: AsyncParsableCommand {
     @Flag(
         name: .customLong("force"),
         help:
-            "Move although the HTTP port must close for a moment. Go back although Serai does not answer, or Consul's folder is read-only."
+            "Move although the HTTP port must close for a moment. Go back although the servers of Serai or Consul don't answer, or Consul's folder is read-only."
     )
     var isForced: Bool = false
+    @Flag(
+        name: .customLong("accept-tls-change"),
+        help: "Move although a port loses its TLS, or gets a certificate of another CA.")
+    var acceptsTLSChange: Bool = false
+    @Option(
+        name: .customLong("registrations"),
+        help: .init("Whose services and checks count if Consul was started on a moved machine.", valueName: "side"))
+    var keptSide: Side?
     @OptionGroup(title: "HTTP API") var api: APIOptions
+
+    enum Side: String, CaseIterable, ExpressibleByArgument { case serai, consul }
 
     private static let ownSettings: String = "/etc/serai.d"
     private static let phasePath: String = "/v1/internal/migration/phase"
@@ -56,7 +67,10 @@ struct MigrateNode: AsyncParsableCommand {
         var configuration: AgentConfiguration
         let folder: ConsulFolder
         let client: APIClient
+        /// The options of `client`.
+        let api: APIOptions
 
+        var authorityFile: String { "\(self.folder.own)/ca.pem" }
         var httpPorts: [Int] { [self.configuration.ports.http, self.configuration.ports.https].compactMap { $0 } }
     }
 
@@ -166,7 +180,8 @@ struct MigrateNode: AsyncParsableCommand {
         api.address =
             configuration.apiAddresses.first { place($0) == place(wanted) } ?? configuration.apiAddresses.first
         return Machine(
-            agent: agents[0], configuration: configuration, folder: folder, client: try api.client(sendsToken: false))
+            agent: agents[0], configuration: configuration, folder: folder, client: try api.client(sendsToken: false),
+            api: api)
     }
 
     private static func unchanged(_ why: String) -> CommandFailure {
@@ -209,9 +224,10 @@ struct MigrateNode: AsyncParsableCommand {
                 "its HTTP port can't be passed on. That needs a TCP port, Linux 5.6 and the right to trace. With -force the "
                     + "port closes for a moment, so an active Vault steps down")
         }
+        let changes: [String] = configuration.tlsChanges(authority: machine.authorityFile)
         try await agent.asOwner {
             var unreadable: [String] = []
-            _ = try folder.registrations { unreadable.append($0) }
+            let registrations: Registrations = try folder.registrations { unreadable.append($0) }
             if let first = unreadable.first { throw Self.unchanged("Serai can't use a registration: \(first)") }
             var logger: Logger = Logger(label: "migrate", factory: { StreamLogHandler.standardError(label: $0) })
             logger.logLevel = .error
@@ -232,9 +248,41 @@ struct MigrateNode: AsyncParsableCommand {
             guard news.hasNode else {
                 throw Self.unchanged("Serai's copy of Consul lacks this machine so far: see serai migrate status")
             }
+            // The join has brought the CA's file, which the operator needs now.
+            guard changes.isEmpty || self.acceptsTLSChange else {
+                throw Self.unchanged(
+                    "its TLS would change. \(changes.joined(separator: ". ")). To move all the same, add -accept-tls-change"
+                )
+            }
+            for change in changes { Output.error("Warning: \(change).") }
+            let side: Side = try self.side(in: folder, consuls: registrations)
             try folder.store(ConsulFolder.Move(member: member, servers: servers, program: agent.program))
-            folder.forgetTakeover()
+            if side == .consul { folder.forgetTakeover() }
         }
+    }
+
+    /// Whose registrations count. If Consul was started without `-back`, both sides may have some that the other lacks.
+    private func side(in folder: ConsulFolder, consuls: Registrations) throws -> Side {
+        if folder.needsTakeover { return .consul }
+        if let keptSide { return keptSide }
+        let own: Registrations = try Self.ownRegistrations(in: folder)
+        func names(in one: Registrations, beside other: Registrations) -> String {
+            var ids: [String] = one.services.filter { !other.services.contains($0) }.map(\.definition.effectiveID)
+            ids += one.checks.filter { !other.checks.contains($0) }.map(\.effectiveID)
+            return Output.harmless(ids.sorted().joined(separator: ", "))
+        }
+        let (serai, consul): (String, String) = (names(in: own, beside: consuls), names(in: consuls, beside: own))
+        if serai.isEmpty, consul.isEmpty { return .consul }
+        throw Self.unchanged(
+            "Serai has run here before, and the registrations differ. Serai's: \(serai.isEmpty ? "none" : serai). Consul's: "
+                + "\(consul.isEmpty ? "none" : consul). Choose with -registrations=serai or -registrations=consul")
+    }
+
+    private static func ownRegistrations(in folder: ConsulFolder) throws -> Registrations {
+        let stored: [StoredRow] = try AgentStorage(directory: folder.own).rows().compactMap { row in
+            StoredRow.Kind(rawValue: row.kind).map { StoredRow(kind: $0, id: row.id, bytes: row.bytes) }
+        }
+        return try Registrations(stored)
     }
 
     /// A default token that was set over the API ends with Consul's process, unless it is stored. DNS would turn empty.
@@ -290,7 +338,13 @@ struct MigrateNode: AsyncParsableCommand {
                     + "If you are sure that it is not finished, add -force")
         }
         let answer: [String: String] = try reply.decoded([String: String].self)
-        return answer["Phase"] != MigrationPhase.following.rawValue || answer["Finish"] == "asked"
+        if answer["Phase"] != MigrationPhase.following.rawValue || answer["Finish"] == "asked" { return true }
+        if answer["Consul"] == "away", !self.isForced {
+            throw Self.unchanged(
+                "Consul's servers are away or have no leader, so its agent could not answer. If this machine reaches them, add -force"
+            )
+        }
+        return false
     }
 
     // MARK: - The exchange
@@ -320,6 +374,12 @@ struct MigrateNode: AsyncParsableCommand {
     private func start(_ program: String, _ machine: Machine, _ supervisor: inout any Supervisor, isSerai: Bool)
         async throws -> Int64
     {
+        var client: APIClient = machine.client
+        if isSerai, machine.client.base.hasPrefix("https:"), machine.configuration.https?.identity == nil {
+            var api: APIOptions = machine.api
+            api.caFile = machine.authorityFile
+            client = try api.client(sendsToken: false)
+        }
         var stopped: ContinuousClock.Instant = .now
         try await supervisor.replace(by: program, isSerai: isSerai) {
             stopped = .now
@@ -332,10 +392,18 @@ struct MigrateNode: AsyncParsableCommand {
             }
         }
         var last: String = ""
-        while stopped.duration(to: .now) < .seconds(isSerai ? 8 : 30), supervisor.isRunning {
+        // The time that the supervisor has needed says nothing about the agent.
+        let started: ContinuousClock.Instant = .now
+        var seenRunning: ContinuousClock.Instant = started
+        while started.duration(to: .now) < .seconds(isSerai ? 15 : 30) {
+            // This may start a process, which takes time from the agent.
+            if seenRunning.duration(to: .now) > .milliseconds(250) {
+                guard supervisor.isRunning else { break }
+                seenRunning = .now
+            }
             do {
                 let path: String = isSerai ? Self.phasePath : "/v1/status/leader"
-                let reply: AgentReply = try await machine.client.respond(
+                let reply: AgentReply = try await client.respond(
                     .GET, path, query: [], body: nil, timeout: .seconds(2))
                 if reply.status == 200, reply.text.contains(":") {
                     return Int64(stopped.duration(to: .now) / .milliseconds(1))
@@ -355,10 +423,7 @@ struct MigrateNode: AsyncParsableCommand {
         let folder: ConsulFolder = machine.folder
         // Serai may have ended before it took anything over.
         guard !folder.needsTakeover else { return }
-        let rows: [StoredRow] = try AgentStorage(directory: folder.own).rows().compactMap { row in
-            StoredRow.Kind(rawValue: row.kind).map { StoredRow(kind: $0, id: row.id, bytes: row.bytes) }
-        }
-        var registrations: Registrations = try Registrations(rows)
+        var registrations: Registrations = try self.ownRegistrations(in: folder)
         registrations.prolongReports()
         let configured: AccessTokens = machine.configuration.accessTokens
         let stored: AccessTokenSlots.Chosen? =

@@ -19,12 +19,20 @@ protocol Supervisor {
     var log: String { get }
 }
 
+/// Returns when the condition holds, or when the time is over.
+func waitUntil(atMost time: Duration, _ condition: () throws -> Bool) async throws {
+    let end: ContinuousClock.Instant = .now + time
+    while try !condition(), ContinuousClock.now < end { try await Task.sleep(for: .milliseconds(5)) }
+}
+
 /// A service of systemd. A drop-in changes only its program, so its user, limits and dependencies stay.
 struct SystemdUnit: Supervisor {
     private let name: String
     private let arguments: [String]
     /// Consul may have them from its file, by `setcap`.
     private let capabilities: [Int]
+    /// The running units with `BindsTo=` this one. They stop with its process.
+    private var bound: [String] = []
 
     /// Nil unless the agent is the main process of a service.
     init?(of agent: AgentProcess) {
@@ -38,6 +46,10 @@ struct SystemdUnit: Supervisor {
         }
         (self.name, self.arguments, self.capabilities) = (String(name), agent.arguments, agent.capabilities)
         guard self.mainProcess == agent.id else { return nil }
+        let units: String = (try? self.control("show", "--value", "-p", "BoundBy", self.name)) ?? ""
+        for unit in units.split(separator: " ") where (try? self.control("is-active", "--", String(unit))) != nil {
+            self.bound.append(String(unit))
+        }
     }
 
     private var dropIn: String { "/etc/systemd/system/\(self.name).d/zz-serai.conf" }
@@ -45,7 +57,11 @@ struct SystemdUnit: Supervisor {
     private var mainProcess: pid_t? {
         (try? self.control("show", "--value", "-p", "MainPID", self.name)).flatMap { pid_t($0) }
     }
-    var isRunning: Bool { self.mainProcess != 0 }
+    /// There is no main process yet while the start waits for its turn, or for `ExecStartPre`.
+    var isRunning: Bool {
+        guard let text = try? self.control("show", "-p", "MainPID", "-p", "Job", self.name) else { return true }
+        return text.contains { $0.isNumber && $0 != "0" }
+    }
     var log: String { "journalctl -u \(self.name)" }
 
     func remark(on program: String) -> String { "The service \(self.name) runs \(program), also after a reboot." }
@@ -69,14 +85,16 @@ struct SystemdUnit: Supervisor {
         try self.control("daemon-reload")
         if let running = self.mainProcess, running > 0 { try await AgentProcess.kill(running) }
         // A stop job would stop the services that require this one, too.
-        for _ in 0..<200
-        where ["active", "deactivating"].contains(try self.control("show", "--value", "-p", "ActiveState", self.name)) {
-            try await Task.sleep(for: .milliseconds(5))
+        try await waitUntil(atMost: .seconds(5)) {
+            let state: String = try self.control("show", "--value", "-p", "ActiveState", self.name)
+            return state != "active" && state != "deactivating"
         }
         try await between()
         _ = try? self.control("reset-failed", self.name)
         try self.control("start", "--no-block", self.name)
-        for _ in 0..<200 where !self.isRunning { try await Task.sleep(for: .milliseconds(10)) }
+        for unit in self.bound where (try? self.control("start", "--no-block", "--", unit)) == nil {
+            Output.error("Warning: \(unit) has stopped with the agent. Start it again.")
+        }
     }
 
     private static func quoted(_ word: String) -> String {

@@ -4,6 +4,7 @@ public enum Arguments {
     /// Boolean flags. The next argument is never their value, but they may be written as `-flag=true` or `-flag=false`.
     /// A test compares this list with the commands.
     public static let switches: Set<String> = [
+        "accept-tls-change",
         "acquire", "all-datacenters", "allow", "allow-data-loss", "anonymous", "aws-s3-force-path-style", "back",
         "base64", "billable", "bootstrap", "cas",
         "child-exit-code", "confirm", "connect", "consul-is-lost", "deny", "destination", "detailed", "disable",

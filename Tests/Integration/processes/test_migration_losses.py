@@ -49,12 +49,31 @@ def test_a_start_of_consul_by_mistake_replaces_no_registration(consul):
     eventually(lambda: "seraiHealth" in consul.servers[0].ask(f"/v1/health/node/{machine}").text)
 
 
+@pytest.mark.parametrize("side", ["serai", "consul"])
+def test_the_operator_chooses_the_registrations_after_a_reboot_into_consul(consul, side):
+    machine = consul.agents[0]
+    machine.put("/v1/agent/service/register", {"Name": "of-serai"})
+    consul.kill(machine)
+    machine.program = [consul.program]
+    machine.start()
+    machine.put("/v1/agent/check/pass/daily")
+    machine.put("/v1/agent/service/register", {"Name": "of-consul"})
+    assert "Serai's: of-serai. Consul's: of-consul." in consul.move(machine, check=False).stderr
+    consul.move(machine, f"-registrations={side}")
+    assert set(machine.get("/v1/agent/services")) == {"db", f"of-{side}"}
+    eventually(lambda: consul.servers[0].dig(f"of-{side}.service.consul"))
+    machine.put(f"/v1/agent/service/deregister/of-{side}")
+    eventually(lambda: "seraiHealth" in consul.servers[0].ask(f"/v1/health/node/{machine}").text)
+
+
 def test_a_quick_way_back_and_forth_leaves_nothing_behind_and_loses_nothing(consul):
     machine, server = consul.agents[0], consul.servers[0]
     machine.put("/v1/agent/service/register", {"Name": "gone"})
     machine.serai("maint", "-enable")
     eventually(lambda: "_node_maintenance" in server.ask(f"/v1/health/node/{machine}").text)
     consul.move_back(machine)
+    # Consul starts this check as critical. If the copy sees that, the next move keeps it so.
+    machine.put("/v1/agent/check/pass/daily")
     machine.serai("maint", "-disable")
     machine.put("/v1/agent/service/deregister/gone")
     eventually(lambda: "_node_maintenance" not in server.ask(f"/v1/health/node/{machine}").text)
@@ -103,17 +122,16 @@ def test_a_machine_does_not_go_back_to_a_consul_that_would_not_start(consul):
 
 def test_a_server_of_consul_without_a_leader_is_passed_over(cluster, consul):
     alone, server = consul.node("alone", "127.0.3.9", is_server=True), consul.servers[0]
-    alone.config |= {"bootstrap_expect": 3, "retry_join": [], "log_level": "debug"}
+    alone.config |= {"bootstrap_expect": 3, "retry_join": []}
     # Without a leader it knows no other token.
     alone.config["acl"]["tokens"]["agent_master"] = cluster.operator.secret
     alone.start(wait=False)
     try:
         eventually(lambda: alone.get("/v1/agent/self"), what="the second server answers what the start asks")
-        # Serai goes to the second address when the first one fails.
         cluster.any_server().serai("migrate", "start", "-consul", server.url, "-consul", alone.url)
         server.send(signal.SIGSTOP)
         try:
-            eventually(lambda: alone.logged("url=/v1/status/leader"), what="Serai asks the second server")
+            eventually(lambda: cluster.leader().get("/v1/internal/migration/phase")["Consul"] == "away")
         finally:
             server.send(signal.SIGCONT)
         for node in cluster.servers:

@@ -148,11 +148,11 @@ class ConsulCluster:
         flags = [f"-consul={server.url}" for server in self.servers]
         return self.serai.any_server().serai("migrate", "start", *flags)
 
-    def move(self, node: Node, *, check: bool = True) -> subprocess.CompletedProcess[str]:
+    def move(self, node: Node, *more: str, check: bool = True) -> subprocess.CompletedProcess[str]:
         """Needs no token."""
         flags = [f"-retry-join={server.host}" for server in self.serai.servers]
         flags.append(f"-join-token-file={self.serai.folder}/keys/agent.token")
-        return node.serai("migrate", "node", *flags, token=Token(), check=check)
+        return node.serai("migrate", "node", *flags, *more, token=Token(), check=check)
 
     def move_back(self, node: Node, *, check: bool = True) -> subprocess.CompletedProcess[str]:
         return node.serai("migrate", "node", "-back", token=Token(), check=check)
