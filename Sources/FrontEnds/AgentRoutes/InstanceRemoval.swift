@@ -24,7 +24,9 @@ struct InstanceRemoval {
         let registry: Registry = try await api.view(.default).registry
         try request.require(.read(.node, node))
         guard let instance = registry.instance(id, onNode: node) else {
-            throw APIError(404, "The node \"\(node)\" has no instance with the ID \"\(id)\". Pass the ID, not the name")
+            throw APIError(
+                404,
+                "The catalog has no instance with the ID \"\(id)\" on \"\(node)\". /v1/catalog/node/NAME lists the IDs")
         }
         try request.require(.write(.service, instance.name))
         let answer: RemovalAnswer = try await Self(api: api, request: request, instance: instance).run(in: registry)

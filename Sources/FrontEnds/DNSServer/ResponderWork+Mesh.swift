@@ -25,8 +25,8 @@ extension ResponderWork {
         let instances = self.seen(all, of: service).filter {
             $0.status != .critical && (!self.settings.onlyPassing || $0.status == .passing)
         }
-        return self.prepare(
-            self.nearest(instances), isLocation: isLocation, timeToLive: self.settings.timeToLive(ofService: service))
+        return self.prepareNearest(
+            instances, isLocation: isLocation, timeToLive: self.settings.timeToLive(ofService: service))
     }
 
     /// The virtual address is returned even if no instance is healthy.

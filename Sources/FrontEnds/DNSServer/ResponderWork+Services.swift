@@ -141,12 +141,29 @@ extension ResponderWork {
             }
             return instance.service.tags.contains { $0.lowercased().utf8.elementsEqual(tag.utf8) } ? instance : nil
         }
-        return self.prepare(
-            self.nearest(instances), isLocation: isLocation, timeToLive: self.settings.timeToLive(ofService: name))
+        return self.prepareNearest(
+            instances, isLocation: isLocation, timeToLive: self.settings.timeToLive(ofService: name))
+    }
+
+    /// Prefers near instances. If none of them has an address of a family, the nearest ones with such an address answer for it.
+    func prepareNearest(_ instances: [ServiceHealth], isLocation: Bool, timeToLive: UInt32) -> PreparedAnswer {
+        let near: [ServiceHealth] = self.nearest(instances)
+        var prepared: PreparedAnswer = self.prepare(near, isLocation: isLocation, timeToLive: timeToLive)
+        if isLocation || prepared.hasHosts || near.count == instances.count { return prepared }
+        for family: AddressQuestions in [.v4, .v6] {
+            func fits(_ item: PreparedAnswer.Item) -> Bool {
+                item.questions.contains(family) && item.data.type == (family == .v4 ? .a : .aaaa)
+            }
+            if prepared.items.contains(where: fits) { continue }
+            let others: [ServiceHealth] = instances.filter { self.addresses(of: $0).contains { fits($0.1) } }
+            prepared.items += self.prepare(self.nearest(others), isLocation: false, timeToLive: timeToLive).items
+                .filter(fits).map { PreparedAnswer.Item(data: $0.data, questions: family, host: nil) }
+        }
+        return prepared
     }
 
     /// The instances in the preferred zone, or else those in its region, or else all.
-    func nearest(_ instances: [ServiceHealth]) -> [ServiceHealth] {
+    private func nearest(_ instances: [ServiceHealth]) -> [ServiceHealth] {
         guard self.settings.prefersLocality, let own = self.settings.locality else { return instances }
         let places: [(instance: ServiceHealth, zone: String)] = instances.compactMap { instance in
             func text(_ field: StaticString) -> String {

@@ -120,3 +120,10 @@ def test_an_agent_prefers_its_zone_and_then_its_region(cluster):
         up = list(itertools.compress(places, healthy))
         eventually(lambda: agent.dig("api.service.consul"), lambda found, up=up: found == up[:1])
         assert cluster.servers[0].dig("api.service.consul") == up
+    # A new zone waits for a restart. The old one has no IPv6 address.
+    agent.config["locality"]["zone"] = "b"
+    agent.reload()
+    for number, (address, zone) in enumerate({"192.0.2.11": "a", "192.0.2.12": "b", "2001:db8::1": "b"}.items()):
+        register(agent, f"dual-{number}", address, "dual", "passing", Locality={"Region": "eu", "Zone": zone})
+    eventually(lambda: agent.dig("dual.service.consul", "AAAA") == ["2001:db8::1"])
+    assert agent.dig("dual.service.consul") == ["192.0.2.11"]

@@ -49,8 +49,10 @@ def test_an_instance_from_a_file_stays_and_the_file_is_named(cluster):
     node.config["services"] = [{"name": "fixed", "token": cluster.service_token("fixed").secret}]
     node.reload()
     eventually(lambda: "fixed" in listed(cluster, node.name))
-    response = remove(cluster, node.name, "fixed")
-    assert response.status == 409 and str(node.write_config()) in response.text
+    for _ in range(2):
+        response = remove(cluster, node.name, "fixed")
+        assert response.status == 409 and str(node.write_config()) in response.text
+        node.put("/v1/agent/service/register", {"Name": "fixed"})
     assert "fixed" in listed(cluster, node.name)
     assert remove(cluster, cluster.servers[0].name, "consul").status == 409
 

@@ -1,3 +1,4 @@
+import APIModel
 import AgentConfig
 import Audit
 import ClusterAPI
@@ -11,6 +12,8 @@ struct DNSListeners: NodePart {
     let forAgents: DNSServer
     private let listening: [DNSServer]
     private let times: TimeSamples
+    /// The node's instances keep their locality until a restart, and so does DNS.
+    private let locality: Locality?
 
     init(_ node: NodeContext, local: LocalAgent, access: AgentAccess, audit: AuditTrail?) throws {
         let (configuration, times): (AgentConfiguration, TimeSamples) = (node.configuration, TimeSamples())
@@ -31,6 +34,7 @@ struct DNSListeners: NodePart {
             } ?? []
         self.forAgents = try self.listening.first ?? server("127.0.0.1", 0)
         self.times = times
+        self.locality = configuration.locality
     }
 
     private var all: [DNSServer] { self.listening.isEmpty ? [self.forAgents] : self.listening }
@@ -40,8 +44,9 @@ struct DNSListeners: NodePart {
     }
 
     func prepareReload(to new: AgentConfiguration) throws -> ReloadStep? {
-        let settings: DNSSettings = try RunningAgent.dnsSettings(new)
-        return { for server in self.all { server.reload(settings, listener: new.dnsListener) } }
+        var settings: DNSSettings = try RunningAgent.dnsSettings(new)
+        settings.locality = self.locality
+        return { [settings] in for server in self.all { server.reload(settings, listener: new.dnsListener) } }
     }
 
     func removeUnusedAnswers() { for server in self.all { server.removeUnusedAnswers() } }

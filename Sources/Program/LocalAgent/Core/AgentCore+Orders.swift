@@ -18,8 +18,9 @@ extension AgentCore {
 
     func demandRemovable(_ order: RemovalOrder, at now: Instant) throws(LocalAgentError) {
         guard let service = self.rows.services[ByteKey(order.id)], service.row.name == order.service else { return }
-        if service.configured {
-            let place: String? = self.servicePlaces[ByteKey(service.parent.isEmpty ? order.id : service.parent)]
+        let place: String? = self.servicePlaces[ByteKey(service.parent.isEmpty ? order.id : service.parent)]
+        // The next reload also replaces a registration over the API.
+        if service.configured || place != nil && service.parent.isEmpty {
             throw .invalid(
                 "it is defined in \(place ?? "the agent's configuration"). Delete it there, and run serai reload on that node"
             )

@@ -164,6 +164,8 @@ extension AgentCore {
                 transaction.requests.append((request, decided))
                 changes += decided
             } catch {
+                // The instance stays, but the catalog has removed it already.
+                if request.order?.isAwaited == false { (self.sync.readsFirst, self.sync.isWoken) = (true, true) }
                 self.answer(request.token, error)
             }
             guard let subjects else { break }

@@ -49,6 +49,14 @@ import Units
         #expect(agent.pass(.seconds(1)) == ["read"])
     }
 
+    @Test func anInstanceThatOutlivesItsRemovalIsWrittenAgainAtOnce() {
+        var agent = self.withWeb()
+        var order = RemovalOrder(id: "web", service: "web", time: 1, isAwaited: false)
+        order.age = 1_000_000_000
+        #expect(agent.tell { $0.obey(order, token: 2, at: $1) }.last == "read")
+        #expect(agent.core.state.services.count == 1)
+    }
+
     @Test func aFullSyncComesLessOftenInALargeCluster() {
         var agent = self.withWeb()
         #expect(agent.pass(.seconds(120)) == ["read"])
