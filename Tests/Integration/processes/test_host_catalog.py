@@ -179,6 +179,15 @@ def test_a_result_does_not_outlast_a_suspension(cluster, url):
     eventually(lambda: reader.get("/v1/health/service/frozen?passing"))
 
 
+def test_a_ttl_check_of_a_file_has_its_initial_status_until_its_first_report(cluster):
+    agent = cluster.agent()
+    agent.config["checks"] = [{"name": "initial", "ttl": "1h", "status": "passing"}]
+    agent.reload()
+    agent.kill()
+    agent.start()
+    assert agent.get("/v1/agent/checks")["initial"]["Status"] == "passing"
+
+
 def test_a_check_follows_its_session_as_consul_esm_expects(cluster):
     agent = cluster.agent()
     token = cluster.token(" ".join(f'{kind} "esm" {{ policy = "write" }}' for kind in ("node", "service", "session")))

@@ -69,7 +69,8 @@ def table(folder):
 def test_all_sides_give_the_same_results(table):
     minutes = float(os.environ.get("SEQUENCES_MINUTES", "0"))
     end = time.monotonic() + 60 * minutes
-    seeds = itertools.takewhile(lambda _: time.monotonic() < end, itertools.count(SEED)) if minutes else range(8)
+    # The copies of `--repeat` have neighbouring seeds, and must not search the same sequences.
+    seeds = itertools.takewhile(lambda _: time.monotonic() < end, itertools.count(SEED, 100)) if minutes else range(8)
     faults = {}
     for seed in seeds:
         for found in table.play(Dice(seed).sequence(40), is_known, seconds=4 if minutes else 20):

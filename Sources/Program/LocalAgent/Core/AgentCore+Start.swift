@@ -64,6 +64,8 @@ extension AgentCore {
     private mutating func restoreStatus(
         of check: inout LocalCheck, _ report: StoredCheckState?, wallTime: UInt64, at now: Instant
     ) {
+        // Until its first report, a TTL check of the configuration has its initial status at each start, as in Consul.
+        if check.definition.isTTL, check.configured, report == nil { return }
         if check.definition.isTTL, let report, report.expiresAt > wallTime,
             let status = HealthStatus(rawValue: report.status)
         {
