@@ -56,7 +56,6 @@ enum CallerHandlers {
             return try await api.read(request, { $0.accessChanges(ofTokens: accessors, after: known) }, reply)
         }
         // This server has started with other settings than the agent knows.
-        if request.onlyParks { return .undecided }
         let view = try await api.view(.stale)
         let changes = view.registry.accessChanges
         return reply(changes.value, ReadHeaders(view, index: changes.index))

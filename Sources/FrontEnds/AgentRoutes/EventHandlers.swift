@@ -96,11 +96,8 @@ struct EventHandlers {
         if index > 0 { parameters += ["index=\(index)", "wait=\(time.rawValue / 1_000_000 + 1)ms"] }
         let query = parameters.joined(separator: "&")
         // The path does not come from a client, so the setting for blocked paths does not apply.
-        var inner = try request.asking(for: "\(NodePath.events)?\(query)", asAgent: true)
-        // This function waits for the answer, so the connection must not store the request.
-        inner.mayPark = false
-        inner.onlyParks = false
-        let answer = try await api.answerByRoute(inner)
+        let inner: APIRequest = try request.asking(for: "\(NodePath.events)?\(query)", asAgent: true)
+        let answer = try await api.answerByRoute(inner.waitingInTask)
         let body = Array(answer.body.readableBytesView)
         guard answer.status == 200 else { throw APIError(answer.status, String(decoding: body, as: UTF8.self)) }
         let header = answer.headers.first { $0.name == "X-Consul-Index" }?.value

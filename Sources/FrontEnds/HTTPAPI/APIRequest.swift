@@ -58,22 +58,12 @@ public struct APIRequest: Sendable {
     var uses: Unmanaged<AccessUses>?
     /// The caller that a server has just named. `authorize` uses it once, even if access rights change again meanwhile.
     var identified: Caller?
-    /// True when the connection itself can store the request while it waits for a change, so that no task is needed.
-    public var mayPark = false
-    /// True when the request is processed on its connection's event loop. It can only be parked there or remain undecided.
-    public var onlyParks = false
-    /// Not nil after the request has waited. Then something has changed or the time is over.
-    public var pause: BlockingWait?
-    /// A state that satisfies the request's options, if the fast path has got one before it left the answer to the handler.
-    var foundView: ReadView?
+    var phase: ReadPhase = .inTask
     /// The number that the client, or the agent that forwarded this write, has given it.
     public var number: RequestNumber?
     /// Collects what the audit file says about this request. Nil if it says nothing.
     public var auditNote: AuditNote?
-    /// On a client agent: the view from which this request is answered.
-    public var topic: ViewTopic?
-    /// True when that view existed before this request.
-    var topicWasThere = true
+    public var source: ReadSource = .server
     /// True when the relay has left the request to its handler.
     var hasPassedRelay = false
 
@@ -97,6 +87,13 @@ public struct APIRequest: Sendable {
         if asAgent { agent.isAgent = true }
         var request = self
         request.received = ReceivedRequest(method, target, parts, headers, agent: agent, for: self.received)
+        return request
+    }
+
+    /// The same request for a handler that needs the response itself. The connection never parks it.
+    public var waitingInTask: APIRequest {
+        var request: APIRequest = self
+        request.phase = .inTask
         return request
     }
 

@@ -61,10 +61,8 @@ public struct APIResponse: Sendable {
     public var stream: BodyStream?
     /// Counts a large body for its caller.
     var reservation: Quota.Reservation?
-    /// Not nil when there is no answer yet. The connection stores this until there is one.
-    var parked: ParkedRead?
-    /// True when this call could not produce an answer, see `APIRequest.onlyParks`.
-    var isUndecided = false
+    /// The status, headers and body are valid only for `.response`.
+    private(set) var result: ReadResult = .response
     public var mark: ReadHeaders?
     /// Further headers, with their names exactly as they are sent.
     public var headers: [(name: String, value: String)] = []
@@ -90,15 +88,9 @@ public struct APIResponse: Sendable {
         self.cached = cached
     }
 
-    init(parked: ParkedRead) {
+    init(result: ReadResult) {
         self.init()
-        self.parked = parked
-    }
-
-    public static var undecided: APIResponse {
-        var response = APIResponse()
-        response.isUndecided = true
-        return response
+        self.result = result
     }
 
     /// Status 200 without a body.

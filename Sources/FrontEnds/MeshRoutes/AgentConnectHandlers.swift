@@ -115,7 +115,7 @@ struct AgentConnectHandlers {
         let service = request.restText
         guard !service.isEmpty else { throw APIError(400, "Missing service name") }
         var request = request
-        request.topic = .meshPolicy
+        request.source = .view(.meshPolicy, isCacheHit: true)
         let fallback = api.settings.intentionFallback
         return try await api.read(request, { $0.rules(toward: service, fallback: fallback).map { Shown($0) } }) {
             .json(request, mark: $1, encoding: ConnectionRules($0.value))

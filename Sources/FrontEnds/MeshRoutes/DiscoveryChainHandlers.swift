@@ -41,7 +41,7 @@ struct DiscoveryChainHandlers {
     private func roots(
         _ api: HTTPAPI, _ request: APIRequest
     ) async throws(APIError) -> (Registry) throws(APIError) -> Answer<MeshRoots?> {
-        if request.topic != nil {
+        if case .view = request.source {
             let credentials = try self.mesh.requireCredentials()
             let roots: MeshRoots = try await APIError.converting(
                 await credentials.roots(after: 0, timeout: api.settings.readTimeout))

@@ -28,7 +28,7 @@ extension HTTPAPI {
         } catch {
             response = error.response
         }
-        if response.parked == nil, !response.isUndecided { self.note(request, response) }
+        if case .response = response.result { self.note(request, response) }
         return response
     }
 
@@ -37,14 +37,15 @@ extension HTTPAPI {
         var admitted = request
         switch try self.dispatch(&admitted) {
         case .answer(let answer): return answer
-        case .identify where request.onlyParks: return .undecided
+        case .identify where request.phase.isOnLoop: return APIResponse(result: .needsTask)
         case .identify:
             var request = request
             request.identified = try await self.identify(request)
             return try await self.answerByRoute(request)
         // Only a server can park requests.
-        case .forward where request.onlyParks, .view where request.onlyParks, .relay where request.onlyParks:
-            return .undecided
+        case .forward where request.phase.isOnLoop, .view where request.phase.isOnLoop,
+            .relay where request.phase.isOnLoop:
+            return APIResponse(result: .needsTask)
         case .relay: return try await self.answerByRelay(admitted)
         case .forward(let forwarder): return try await self.forward(admitted, by: forwarder)
         case .view(let route, let forwarder):
@@ -52,7 +53,7 @@ extension HTTPAPI {
                 try self.checkRates(admitted)
                 return try await self.revalidate(admitted, route, by: forwarder)
             }
-            (admitted.topic, admitted.topicWasThere) = (found.topic, found.view.wasThere)
+            admitted.source = .view(found.topic, isCacheHit: found.view.wasThere)
             return try await self.handle(admitted, by: route)
         case .handle(let route): return try await self.handle(admitted, by: route)
         }

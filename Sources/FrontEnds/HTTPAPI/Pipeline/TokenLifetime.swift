@@ -85,7 +85,9 @@ extension APIRequest {
     /// The same read as a new request that is answered at once.
     fileprivate func withoutWait() throws(APIError) -> APIRequest {
         var request = try self.asking(with: self.query.parameters.filter { !Self.waitParameters.contains($0.name) })
-        (request.pause, request.topic, request.caller, request.onlyParks) = (nil, nil, .nobody, false)
+        if request.phase.allowsParking { request.phase = .parkable }
+        request.source = .server
+        request.caller = .nobody
         return request
     }
 

@@ -257,8 +257,8 @@ extension HTTPAPI {
             }
             return try? write(answer.value, self.mark(headerRules, request, options, view, answer.index))
         }
-        if request.onlyParks {
-            if examinesAll || !self.answerCache.isSmall(key) { return .undecided }
+        if request.phase.isOnLoop {
+            if examinesAll || !self.answerCache.isSmall(key) { return APIResponse(result: .needsTask) }
             return try await self.read(request, isCatalog: isCatalog, quick: quick, query, write)
         }
         // A request that waits must not keep this state, with all its rows.

@@ -76,14 +76,14 @@ extension HTTPAPI {
         _ reply: (Value, ReadHeaders) throws(APIError) -> APIResponse
     ) async throws(APIError) -> APIResponse {
         let options = try ReadOptions(request.query, self.settings)
-        if request.onlyParks { return try self.parked(request, options, quick, query) ?? .undecided }
+        if request.phase.isOnLoop { return APIResponse(result: try self.park(request, options, quick, query)) }
         var view: ReadView
         if let first = first.take() { view = first } else { view = try await self.firstView(request, options) }
         try self.checkStillWanted(request)
         var answer = try query(view.registry)
         if options.index > 0 && answer.index <= options.index {
             var pause =
-                request.pause
+                request.phase.wait
                 ?? BlockingWait(
                     first: answer.index, began: self.surroundings.now(), time: self.time(of: options, request))
             // A lower index than before means that the state was replaced by a backup, or that tombstones were
@@ -93,8 +93,8 @@ extension HTTPAPI {
                 if left == .zero || request.connection?.ending == .draining { break }
                 if self.isFromOtherHistory(request, isAhead: options.index > answer.index, pause) { break }
                 pause.seen = view.registry.appliedIndex
-                if request.mayPark, request.topic == nil {
-                    return APIResponse(parked: try ParkedRead(self, request, pause, answer.watch, quick))
+                if request.phase.allowsParking, case .server = request.source {
+                    return APIResponse(result: .parked(try ParkedRead(self, request, pause, answer.watch, quick)))
                 }
                 // Each old state would keep its rows in memory for minutes.
                 let watch: [WatchKey] = answer.watch
@@ -117,22 +117,22 @@ extension HTTPAPI {
     }
 
     /// If a client waits for a change that this server has not applied yet, the request needs no task: it is parked at
-    /// once, and gets its consistency there. So thousands of simultaneous requests need no memory for a state. Nil if there
-    /// is already an answer, or if the query takes longer.
-    private func parked<Value: AccessFiltered>(
+    /// once, and gets its consistency there. So thousands of simultaneous requests need no memory for a state. The read
+    /// needs a task if there is already an answer, or if the query takes longer.
+    private func park<Value: AccessFiltered>(
         _ request: APIRequest, _ options: ReadOptions, _ quick: QuickAnswer?,
         _ query: (Registry) throws(APIError) -> Answer<Value>
-    ) throws(APIError) -> APIResponse? {
-        guard quick != nil, options.index > 0, request.topic == nil, request.connection?.ending == nil,
+    ) throws(APIError) -> ReadResult {
+        guard quick != nil, options.index > 0, case .server = request.source, request.connection?.ending == nil,
             let view = try self.server.currentView, view.knownLeader
-        else { return nil }
+        else { return .needsTask }
         let answer = try query(view.registry)
-        guard answer.index <= options.index else { return nil }
+        guard answer.index <= options.index else { return .needsTask }
         var pause = BlockingWait(
             first: answer.index, began: self.surroundings.now(), time: self.time(of: options, request))
-        if options.index > answer.index, self.isFromOtherHistory(request, isAhead: true, pause) { return nil }
+        if options.index > answer.index, self.isFromOtherHistory(request, isAhead: true, pause) { return .needsTask }
         pause.seen = view.registry.appliedIndex
-        return APIResponse(parked: try ParkedRead(self, request, pause, answer.watch, quick, unconfirmed: options))
+        return .parked(try ParkedRead(self, request, pause, answer.watch, quick, unconfirmed: options))
     }
 
     /// True if the client's index may be from an earlier history. It then gets the answer at once, and sees the new index.
@@ -144,10 +144,13 @@ extension HTTPAPI {
     }
 
     func firstView(_ request: APIRequest, _ options: ReadOptions) async throws(APIError) -> ReadView {
-        if let view = request.foundView { return view }
-        guard let pause = request.pause else { return try await self.view(request, options) }
-        if request.connection?.ending == .closed { throw .clientGone }
-        return try await self.next(after: pause, request, options)
+        switch request.phase {
+        case .prefetched(let view): return view
+        case .inTask, .onLoop, .parkable: return try await self.view(request, options)
+        case .resumed(let pause):
+            if request.connection?.ending == .closed { throw .clientGone }
+            return try await self.next(after: pause, request, options)
+        }
     }
 
     /// Returns the state to query after a change. A newer state of this server satisfies the same consistency as the
@@ -157,7 +160,8 @@ extension HTTPAPI {
     private func next(
         after pause: BlockingWait, _ request: APIRequest, _ options: ReadOptions
     ) async throws(APIError) -> ReadView {
-        if request.topic == nil, self.surroundings.now() < pause.deadline, let newest = try self.server.currentView,
+        if case .server = request.source, self.surroundings.now() < pause.deadline,
+            let newest = try self.server.currentView,
             newest.registry.appliedIndex > pause.seen
         {
             return newest
@@ -166,13 +170,16 @@ extension HTTPAPI {
     }
 
     private func view(_ request: APIRequest, _ options: ReadOptions) async throws(APIError) -> ReadView {
+        switch request.source {
         // The age of an agent's view was checked when it was chosen.
-        if request.topic != nil { return try await self.view(request, options.consistency) }
-        let server = try self.server
-        let found = await withCheckedContinuation { continuation in
-            self.view(options, of: server) { continuation.resume(returning: $0) }
+        case .view: return try await self.view(request, options.consistency)
+        case .server:
+            let server = try self.server
+            let found = await withCheckedContinuation { continuation in
+                self.view(options, of: server) { continuation.resume(returning: $0) }
+            }
+            return try found.mapError { APIError($0) }.get()
         }
-        return try found.mapError { APIError($0) }.get()
     }
 
     /// Finds a state that satisfies the options, for reads with and without a task. If the server's own state is older
@@ -198,7 +205,10 @@ extension HTTPAPI {
         var mark = ReadHeaders(view, index: index)
         mark.consistency = options.consistencyName
         if request.query.has("cached"), acceptsCached || request.has(.acceptsCached) {
-            mark.cache = .init(isHit: request.topicWasThere, age: request.topic == nil ? .zero : view.lastContact)
+            switch request.source {
+            case .server: mark.cache = .init(isHit: true, age: .zero)
+            case .view(_, let isCacheHit): mark.cache = .init(isHit: isCacheHit, age: view.lastContact)
+            }
         }
         return mark
     }
@@ -232,12 +242,13 @@ extension HTTPAPI {
         let slot: Quota.Reservation = try self.startWaiting(request)
         defer { withExtendedLifetime(slot) {} }
         let change: @Sendable () async throws(ClusterError) -> Void
-        if let topic = request.topic {
+        switch request.source {
+        case .view(let topic, _):
             let cluster = self.cluster
             change = { () async throws(ClusterError) in
                 try await cluster.waitForChange(of: topic, after: index, timeout: timeout)
             }
-        } else {
+        case .server:
             let server = try self.server
             change = { () async throws(ClusterError) in
                 try await server.waitForChange(of: watch, after: index, timeout: timeout)

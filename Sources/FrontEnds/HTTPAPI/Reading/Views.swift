@@ -105,7 +105,7 @@ extension HTTPAPI {
             let found = self.cluster.readyView(of: topic), found.view.lastContact <= age
         else { return response }
         var request: APIRequest = request
-        (request.topic, request.topicWasThere) = (topic, found.wasThere)
+        request.source = .view(topic, isCacheHit: found.wasThere)
         return try await self.handle(request, by: route)
     }
 
@@ -130,11 +130,14 @@ extension HTTPAPI {
 
     /// The state for a read: the agent's view for it, or this server's state.
     public func view(_ request: APIRequest, _ consistency: Consistency) async throws(APIError) -> ReadView {
-        guard let topic = request.topic else { return try await self.view(consistency) }
-        do throws(ClusterError) {
-            return try await self.cluster.view(of: topic, timeout: self.settings.readTimeout).view
-        } catch {
-            throw APIError(error)
+        switch request.source {
+        case .server: return try await self.view(consistency)
+        case .view(let topic, _):
+            do throws(ClusterError) {
+                return try await self.cluster.view(of: topic, timeout: self.settings.readTimeout).view
+            } catch {
+                throw APIError(error)
+            }
         }
     }
 }

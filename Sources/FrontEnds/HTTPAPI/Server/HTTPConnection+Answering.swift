@@ -108,7 +108,7 @@ extension HTTPConnection {
     func finish(_ response: APIResponse, _ form: AnswerForm, _ context: ChannelHandlerContext) {
         // The connection may already be closed.
         guard self.isAnswering else { return }
-        if let read = response.parked { return self.park(read, form, context) }
+        if case .parked(let read) = response.result { return self.park(read, form, context) }
         if response.stream != nil, form.hasBody { return self.start(form, context) { response } }
         let endsBody = response.stream != nil && !form.mayBeChunked
         let isLast = form.closes || response.closes || endsBody || self.signal.ending == .draining

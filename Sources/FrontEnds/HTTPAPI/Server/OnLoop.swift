@@ -86,7 +86,7 @@ extension HTTPAPI {
             }
         case .view(let route, _):
             guard let (topic, found) = self.readyView(for: request, route) else { return false }
-            (request.topic, request.topicWasThere) = (topic, found.wasThere)
+            request.source = .view(topic, isCacheHit: found.wasThere)
             self.answer(request, by: route, list, from: .success(found.view), loop, reply)
         case .answer, .identify, .forward, .relay: return false
         }
@@ -117,7 +117,7 @@ extension HTTPAPI {
             // The list has changed. Writing it may take longer.
             Task(executorPreference: self.executor(for: request)) {
                 var request = request
-                request.foundView = view
+                request.phase = .prefetched(view)
                 let response: APIResponse
                 do throws(APIError) {
                     response = self.reserving(try await route.handler(self, request), of: request)

@@ -6,9 +6,9 @@ import Threads
 import Units
 
 /// The state of a waiting blocking query.
-public struct BlockingWait: Sendable {
+struct BlockingWait: Sendable {
     /// The answer's index at the first attempt.
-    public var first: UInt64
+    var first: UInt64
     var began: Instant
     var deadline: Instant
     /// The applied index of the last state that was queried.
@@ -48,12 +48,11 @@ final class ParkedRead: Sendable {
         unconfirmed: ReadOptions? = nil
     ) throws(APIError) {
         let server = try api.server
-        self.slot = try api.startWaiting(request, wasAdmitted: request.pause != nil)
+        self.slot = try api.startWaiting(request, wasAdmitted: request.phase.wait != nil)
         self.api = api
         self.server = server
         var request = request.withoutBody
-        request.pause = pause
-        request.onlyParks = false
+        request.phase = .resumed(pause)
         self.waiting = request
         self.token = api.watchToken(of: request)
         self.pause = pause
@@ -66,7 +65,11 @@ final class ParkedRead: Sendable {
     /// The request for the routes. It waits no longer if its token has ended or has other rights.
     var request: APIRequest {
         var request = self.waiting
-        if let token, token.hasEnded || !self.api.hasSameRights(request) { request.pause?.deadline = .start }
+        if let token, token.hasEnded || !self.api.hasSameRights(request) {
+            var expired: BlockingWait = self.pause
+            expired.deadline = .start
+            request.phase = .resumed(expired)
+        }
         return request
     }
 

@@ -49,9 +49,9 @@ extension HTTPAPI {
     ) async -> APIResponse {
         switch self.request(head, body: body, stream: stream, connection: connection, from: client) {
         case .success(var request):
-            request.mayPark =
-                connection != nil && !request.query.isEmpty && !request.query.has("stream")
-                && self.settings.takesFastPaths
+            if connection != nil, !request.query.isEmpty, !request.query.has("stream"), self.settings.takesFastPaths {
+                request.phase = .parkable
+            }
             return await self.answer(request)
         case .failure(let error): return error.response
         }
@@ -59,13 +59,14 @@ extension HTTPAPI {
 
     /// Returns the answer as it is sent, which includes compression.
     func answer(_ request: APIRequest) async -> APIResponse {
-        let mayWait = request.method == .get && request.query.has("index") && request.pause == nil
-        if mayWait, request.mayPark, request.mayParkOnLoop {
+        if case .parkable = request.phase, request.method == .get, request.query.has("index"), request.mayParkOnLoop {
             var first = request
-            first.onlyParks = true
+            first.phase = .onLoop
             let response = await self.respond(to: first)
-            if !response.isUndecided {
-                return request.acceptsGzip && response.parked == nil ? response.compressed : response
+            switch response.result {
+            case .response: return request.acceptsGzip ? response.compressed : response
+            case .parked: return response
+            case .needsTask: break
             }
         }
         // A long list must not delay the other connections of this event loop.
