@@ -84,9 +84,6 @@ public final class PeerListener: Sendable {
         }
     }
 
-    /// Closes all connections of one node, for example after it was revoked. The node can reconnect unless it is refused.
-    public func disconnect(_ node: NodeID) { self.accepted.close { $0?.nodeID == node } }
-
     /// The connections whose peers are known.
     public var peers: [AcceptedPeer] { self.peers(greetedAfter: 0) }
 

@@ -7,46 +7,10 @@ import Units
 public final class AgentStorage {
     let file: SQLiteFile
     private let lock: any FileLock
-    private let putRow: [Table: SQLiteStatement]
-    private let removeRow: [Table: SQLiteStatement]
-    private let putState: SQLiteStatement
-    private let removeState: SQLiteStatement
     /// True if the last process has not closed the file, and `local.db-wal` is missing or cut short. Changes may be lost then.
     public let hasLostChanges: Bool
     /// True if the whole write-ahead log is gone. A power cut can tear its end, but never does that.
     public let hasLostLog: Bool
-
-    private enum Table: String, CaseIterable {
-        case services
-        case checks
-    }
-
-    /// A registration as JSON, in the form in which the agent wrote it.
-    public struct Registration: Equatable, Sendable {
-        public var id: String
-        public var json: [UInt8]
-
-        public init(id: String, json: [UInt8]) {
-            self.id = id
-            self.json = json
-        }
-    }
-
-    /// The latest result of a check.
-    public struct CheckState: Equatable, Sendable {
-        public var id: String
-        public var status: String
-        public var output: String
-        /// When the result of a TTL check expires, in nanoseconds since 1970; 0 for never.
-        public var expires: UInt64
-
-        public init(id: String, status: String, output: String, expires: UInt64) {
-            self.id = id
-            self.status = status
-            self.output = output
-            self.expires = expires
-        }
-    }
 
     public static let format = 1
 
@@ -100,17 +64,8 @@ public final class AgentStorage {
                 try file.execute("COMMIT")
             }
             if isNew { try fileSystem.syncDirectory(directory) }
-            var puts: [Table: SQLiteStatement] = [:]
-            var removals: [Table: SQLiteStatement] = [:]
-            for table in Table.allCases {
-                puts[table] = try file.prepare("INSERT OR REPLACE INTO \(table.rawValue)(id,json) VALUES(?1,?2)")
-                removals[table] = try file.prepare("DELETE FROM \(table.rawValue) WHERE id=?1")
-            }
-            self.putRow = puts
-            self.removeRow = removals
-            self.putState = try file.prepare(
-                "INSERT OR REPLACE INTO check_state(id,status,output,expires) VALUES(?1,?2,?3,?4)")
-            self.removeState = try file.prepare("DELETE FROM check_state WHERE id=?1")
+            // Format 1 has these tables, although they stay empty. A file without them is not an agent's.
+            _ = try file.prepare("SELECT 1 FROM services, checks, check_state")
             try Self.markAsOpen(file)
             self.file = file
         } catch let failure as SQLiteFailure {
@@ -136,85 +91,6 @@ public final class AgentStorage {
         } catch {
             if !error.isFull { throw error }
         }
-    }
-
-    // MARK: - Services and checks
-
-    public func putService(_ service: Registration) throws(StorageError) { try self.put(.services, service) }
-    public func putCheck(_ check: Registration) throws(StorageError) { try self.put(.checks, check) }
-    /// Does nothing when there is no such service.
-    public func removeService(_ id: String) throws(StorageError) { try self.remove(.services, id) }
-    /// Removes a check and its latest result. Does nothing when there is no such check.
-    public func removeCheck(_ id: String) throws(StorageError) {
-        try self.remove(.checks, id)
-        try self.removeCheckState(id)
-    }
-    /// The services, in bytewise order of the ids.
-    public func services() throws(StorageError) -> [Registration] { try self.all(.services) }
-    public func checks() throws(StorageError) -> [Registration] { try self.all(.checks) }
-
-    private func put(_ table: Table, _ row: Registration) throws(StorageError) {
-        guard let statement = self.putRow[table] else { return }
-        statement.bind(1, row.id)
-        if let text = String(validating: row.json, as: UTF8.self) {
-            statement.bind(2, text)
-        } else {
-            statement.bind(2, row.json)
-        }
-        try self.run(statement, "storing a registration")
-    }
-
-    private func remove(_ table: Table, _ id: String) throws(StorageError) {
-        guard let statement = self.removeRow[table] else { return }
-        statement.bind(1, id)
-        try self.run(statement, "removing a registration")
-    }
-
-    private func all(_ table: Table) throws(StorageError) -> [Registration] {
-        do {
-            let statement = try self.file.prepare("SELECT id,json FROM \(table.rawValue) ORDER BY id")
-            var rows: [Registration] = []
-            while try statement.step() { rows.append(Registration(id: statement.text(0), json: statement.bytes(1))) }
-            return rows
-        } catch {
-            throw Self.error(error, "reading \(table.rawValue)")
-        }
-    }
-
-    // MARK: - Results
-
-    public func putCheckState(_ state: CheckState) throws(StorageError) {
-        self.putState.bind(1, state.id)
-        self.putState.bind(2, state.status)
-        self.putState.bind(3, state.output)
-        self.putState.bind(4, state.expires)
-        try self.run(self.putState, "storing a check's result")
-    }
-
-    public func removeCheckState(_ id: String) throws(StorageError) {
-        self.removeState.bind(1, id)
-        try self.run(self.removeState, "removing a check's result")
-    }
-
-    /// The states of the checks, in bytewise order of the check ids.
-    public func checkStates() throws(StorageError) -> [CheckState] {
-        do {
-            let statement = try self.file.prepare("SELECT id,status,output,expires FROM check_state ORDER BY id")
-            var states: [CheckState] = []
-            while try statement.step() {
-                states.append(
-                    CheckState(
-                        id: statement.text(0), status: statement.text(1), output: statement.text(2),
-                        expires: statement.unsigned(3)))
-            }
-            return states
-        } catch {
-            throw Self.error(error, "reading check_state")
-        }
-    }
-
-    private func run(_ statement: SQLiteStatement, _ action: String) throws(StorageError) {
-        do { try statement.run() } catch { throw Self.error(error, action) }
     }
 
     static func error(_ failure: SQLiteFailure, _ action: String) -> StorageError {

@@ -142,7 +142,6 @@ import Units
         let client = try TestClient(server: 2, cluster)
         let connection = try client.pool.connection(to: server.address)
         try await eventually("connected") { connection.remote != nil }
-        server.listener.disconnect(NodeID(3))
         _ = try await connection.call(httpRequest(), timeout: .seconds(30))
         // The node's existing connection is closed after the revocation.
         revoked.withLockedValue { $0 = true }

@@ -6,28 +6,6 @@ import Testing
 import Units
 
 @Suite struct AgentStorageTests {
-    @Test func registrationsAndResultsOutliveACrash() throws {
-        let disk = freshDisk()
-        do {
-            let agent = try AgentStorage(directory: "/a", fileSystem: disk)
-            try agent.putService(.init(id: "web", json: Array(#"{"Name":"web"}"#.utf8)))
-            try agent.putService(.init(id: "db", json: Array("{}".utf8)))
-            try agent.putService(.init(id: "web", json: Array(#"{"Name":"web","Port":1}"#.utf8)))
-            try agent.putCheck(.init(id: "c1", json: Array("{}".utf8)))
-            try agent.putCheck(.init(id: "c2", json: Array("{}".utf8)))
-            try agent.putCheckState(.init(id: "c1", status: "critical", output: "no\nanswer", expires: 77))
-            try agent.putCheckState(.init(id: "c2", status: "passing", output: "", expires: 0))
-            try agent.removeService("db")
-            try agent.removeService("never there")
-            try agent.removeCheck("c2")
-            disk.crash(seed: 1, .loseAll)
-        }
-        let agent = try AgentStorage(directory: "/a", fileSystem: disk)
-        #expect(try agent.services() == [.init(id: "web", json: Array(#"{"Name":"web","Port":1}"#.utf8))])
-        #expect(try agent.checks() == [.init(id: "c1", json: Array("{}".utf8))])
-        #expect(try agent.checkStates() == [.init(id: "c1", status: "critical", output: "no\nanswer", expires: 77)])
-    }
-
     @Test func aLostWriteAheadLogIsNoticedOnlyAfterACrash() throws {
         let disk = freshDisk()
         func use(crashing: Bool) throws -> Bool {

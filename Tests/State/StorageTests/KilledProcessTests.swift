@@ -51,9 +51,9 @@ import Units
         let disk = freshDisk()
         let agent = try AgentStorage(directory: "/a", fileSystem: disk)
         let (points, complaints) = try self.sweep(on: disk) {
-            for number in 0..<4 { try agent.putService(.init(id: "web-\(number)", json: Array("{}".utf8))) }
+            for number in 0..<4 { try agent.apply([.put(.init(kind: "service", id: "web-\(number)", bytes: [1]))]) }
         } look: { disk in
-            try AgentStorage(directory: "/a", fileSystem: disk).services().map(\.id)
+            try AgentStorage(directory: "/a", fileSystem: disk).rows().map(\.id)
         }
         #expect(points > 8 && complaints.isEmpty, "\(complaints.prefix(3))")
     }
