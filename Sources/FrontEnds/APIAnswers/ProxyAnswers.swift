@@ -6,6 +6,18 @@ public struct ProxyStatus: Codable, Sendable {
     public struct Problem: Codable, Sendable {
         public var Service: String
         public var Text: String
+        /// A `ProxyStream.Problem.Code`. Nil from older agents.
+        public var Code: String?
+
+        public var isIgnoredSetting: Bool { self.has(.ignoredSetting, releasedText: "a proxy can't obey a setting") }
+        public var isUnresolvedHost: Bool {
+            self.has(.unresolvedHost, releasedText: "a terminating gateway can't resolve")
+        }
+
+        /// - Parameter releasedText: how the text begins in the versions that send no code.
+        private func has(_ code: ProxyStream.Problem.Code, releasedText: String) -> Bool {
+            self.Code.map { $0 == code.rawValue } ?? self.Text.hasPrefix(releasedText)
+        }
     }
 
     public struct Refusal: Codable, Sendable {
@@ -44,7 +56,7 @@ extension ProxyStatus {
             Since: stream.since == 0 ? "" : RFC3339.format(stream.since, digits: 0),
             LastAnswer: stream.lastAnswer.map { RFC3339.format($0, digits: 0) } ?? "", Unreachable: stream.unreachable,
             Connected: stream.isConnected,
-            Problems: stream.problems.map { Problem(Service: $0.service, Text: $0.text) },
+            Problems: stream.problems.map { Problem(Service: $0.service, Text: $0.text, Code: $0.code.rawValue) },
             Resources: stream.resources.map {
                 ResourceType(
                     Type: $0.type, Wanted: $0.wanted, Accepted: $0.accepted, Answers: $0.answers, Waiting: $0.isWaiting,

@@ -81,7 +81,10 @@ extension ProxySnapshot {
     /// - Parameter service: nil for the proxy's own.
     private mutating func note(_ reasons: [String], about service: String? = nil) {
         let service = service ?? self.registration.service
-        self.add(reasons.map { Problem(summary: "a proxy can't obey a setting", service: service, reason: $0) })
+        self.add(
+            reasons.map {
+                Problem(summary: "a proxy can't obey a setting", service: service, reason: $0, code: .ignoredSetting)
+            })
     }
 
     private mutating func add(_ problems: [Problem]) {

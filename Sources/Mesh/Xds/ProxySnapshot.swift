@@ -1,3 +1,4 @@
+import LocalAgent
 import MeshPolicy
 import Units
 
@@ -34,6 +35,7 @@ public struct ProxySnapshot: Sendable, Equatable {
         /// "" if the reason names no node.
         public var node = ""
         public var reason: String
+        var code: ProxyStream.Problem.Code = .other
     }
 
     public enum Role: Sendable, Equatable {

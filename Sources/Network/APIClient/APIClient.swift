@@ -131,7 +131,17 @@ public struct APIClient: AgentAPI {
         let tokens = "/v1/acl/token/"
         let path = String(target.prefix { $0 != "?" })
         let shown = path.hasPrefix(tokens) ? tokens + Self.shortened(String(path.dropFirst(tokens.count))) : path
-        return .unanswered(request: "\(method.rawValue) \(self.base)\(shown)", reason: self.reason(error))
+        return .unanswered(
+            request: "\(method.rawValue) \(self.base)\(shown)", reason: self.reason(error), cause: Self.cause(of: error)
+        )
+    }
+
+    private static func cause(of error: any Error) -> APIClientError.ConnectionFailure {
+        switch error {
+        case WebError.unanswered, WebError.cutOff: .closedByAgent
+        case let error as WebError where error.isInvalidCertificate: .invalidCertificate
+        default: .other
+        }
     }
 
     private func reason(_ error: any Error) -> String {

@@ -3,18 +3,30 @@ import WebClient
 /// Why a request to an agent has no usable result. The description is for users, and has no secrets.
 public enum APIClientError: Error, Sendable, Equatable, CustomStringConvertible {
     /// No complete response arrived. The agent may have carried the request out all the same.
-    case unanswered(request: String, reason: String)
+    case unanswered(request: String, reason: String, cause: ConnectionFailure)
     /// The status is not 200. `failing` says what the caller tried.
     case refused(AgentRefusal, failing: String?)
     /// The body is not the expected JSON.
     case unreadable(reason: String)
+
+    /// Why no response arrived.
+    public enum ConnectionFailure: Sendable, Equatable {
+        /// The agent's certificate is untrusted, expired or for another name.
+        case invalidCertificate
+        case closedByAgent
+        case other
+    }
+
+    public var connectionFailure: ConnectionFailure? {
+        if case .unanswered(_, _, let cause) = self { cause } else { nil }
+    }
 
     public var refusal: AgentRefusal? { if case .refused(let refusal, _) = self { refusal } else { nil } }
 
     public var description: String {
         let text =
             switch self {
-            case .unanswered(let request, let reason): "Error querying agent: \(request): \(reason)"
+            case .unanswered(let request, let reason, _): "Error querying agent: \(request): \(reason)"
             case .refused(let refusal, let failing):
                 (failing.map { "\($0): " } ?? "") + "Unexpected response code: \(refusal.status) (\(refusal.text))"
                     + (refusal.status == 429 && refusal.text.isEmpty

@@ -3,7 +3,7 @@ public struct AWSError: Error, Sendable, Equatable, CustomStringConvertible {
     public let description: String
 
     /// The `Code` in an error of S3.
-    var code: String?
+    public internal(set) var code: String?
 
     init(_ text: String) { self.description = text }
 }

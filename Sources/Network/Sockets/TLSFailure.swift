@@ -12,6 +12,18 @@ public enum TLSFailure {
         return nil
     }
 
+    /// True if the peer's certificate is untrusted, expired or for another name.
+    public static func isInvalidCertificate(_ error: any Error) -> Bool {
+        switch error {
+        case is ServerNameMissing, is CertificateOutOfDate: true
+        case let error as NIOSSLExtraError: error == .failedToValidateHostname
+        case NIOSSLError.unableToValidateCertificate, NIOSSLError.noCertificateToValidate: true
+        case NIOSSLError.handshakeFailed(.sslError(let stack)):
+            stack.contains { self.name(in: $0.description) == "CERTIFICATE_VERIFY_FAILED" }
+        default: false
+        }
+    }
+
     /// The other side has closed the connection.
     public static let ended: String = "EOF"
 

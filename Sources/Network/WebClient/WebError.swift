@@ -1,3 +1,5 @@
+import Sockets
+
 /// Why a request could not be sent, or why there is no usable response.
 public enum WebError: Error, Sendable {
     /// Nothing was sent, because the URL, the method or a header is invalid. The text says which.
@@ -22,6 +24,14 @@ public enum WebError: Error, Sendable {
     case tooLong(Int)
     /// The proxy has not connected the client to the server. The address has no credentials.
     indirect case proxy(address: String, WebError)
+
+    /// True if the server's certificate is untrusted, expired or for another name.
+    public var isInvalidCertificate: Bool {
+        switch self {
+        case .unreachable(let cause), .insecure(let cause), .broken(let cause): TLSFailure.isInvalidCertificate(cause)
+        default: false
+        }
+    }
 }
 
 extension WebError: CustomStringConvertible {

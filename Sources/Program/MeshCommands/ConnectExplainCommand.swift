@@ -12,9 +12,9 @@ import Units
 struct ConnectExplain: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "explain",
-        abstract: "Shows which route, split, instances and intention a request from one service to another meets",
+        abstract: "Shows which route, split, instances and intention apply to a request between two services",
         discussion: """
-            Without -path, -method and -header, it asks for GET / if the destination has an HTTP protocol, and for a \
+            Without -path, -method and -header, it checks GET / if the destination has an HTTP protocol, and a \
             connection otherwise. Exit code: 0 if the request gets through, 1 if it fails or a part of such requests does, \
             2 if that could not be determined.
             """)
@@ -192,13 +192,12 @@ private struct ExplainingAgent {
         if healthy.isEmpty { return "the terminating gateway \(name) has no healthy instance" }
         let states = try await self.states(of: healthy, among: gateways)
         // Ignored settings stop no call. A name that does not resolve may be one of several, and causes no failover.
-        let texts: [[String]] = states.map { state in
-            (state?.Problems ?? []).filter { $0.Service == target.Service.asciiLowercased }.map(\.Text)
-                .filter { !$0.hasPrefix("a proxy can't obey a setting") }
+        let problems: [[ProxyStatus.Problem]] = states.map { state in
+            (state?.Problems ?? []).filter { $0.Service == target.Service.asciiLowercased && !$0.isIgnoredSetting }
         }
-        let obstacles: [String] = texts.compactMap { $0.first { !$0.hasPrefix("a terminating gateway can't resolve") } }
+        let obstacles: [String] = problems.compactMap { $0.first { !$0.isUnresolvedHost }?.Text }
         if obstacles.count == healthy.count { return obstacles.first }
-        var doubts = texts.flatMap { $0 } + Self.doubts(onHostsOf: outside.healthy)
+        var doubts: [String] = problems.joined().map(\.Text) + Self.doubts(onHostsOf: outside.healthy)
         let unknown = zip(healthy, states).filter { $0.1 == nil }.map { $0.0.node }
         if !unknown.isEmpty, try await self.hasAccessControl() {
             doubts.append(

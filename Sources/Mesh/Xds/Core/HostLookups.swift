@@ -57,6 +57,7 @@ struct HostLookups: Sendable {
         let which: String = (names.count > 1 ? "one or more of " : "") + names.prefix(10).joined(separator: ", ")
         return ProxySnapshot.Problem(
             summary: "a terminating gateway can't resolve a host name", service: service.identity.service,
-            reason: "Envoy finds no address for \(which). Check the name, and DNS on the gateway's machine")
+            reason: "Envoy finds no address for \(which). Check the name, and DNS on the gateway's machine",
+            code: .unresolvedHost)
     }
 }

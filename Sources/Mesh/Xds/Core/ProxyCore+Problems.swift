@@ -66,7 +66,9 @@ extension ProxyCore {
             all.formUnion(self.problems.raised.filter { self.concerns($0.key, id, proxy) }.values)
             all.formUnion(proxy.lookups.problems)
             all.formUnion(self.refusedViews(of: proxy) + self.waits(of: proxy))
-            found[id] = all.map { ProxyStream.Problem(service: $0.service, node: $0.node, text: $0.text) }.sorted {
+            found[id] = all.map {
+                ProxyStream.Problem(service: $0.service, node: $0.node, text: $0.text, code: $0.code)
+            }.sorted {
                 $0.text < $1.text
             }
         }

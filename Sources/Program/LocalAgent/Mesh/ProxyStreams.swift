@@ -39,13 +39,22 @@ public struct ProxyStream: Sendable, Equatable {
 
     /// Something that keeps the proxy from working.
     public struct Problem: Sendable, Equatable {
+        /// For programs, which must not depend on the text.
+        public enum Code: String, Sendable {
+            case ignoredSetting = "ignored-setting"
+            case unresolvedHost = "unresolved-host"
+            case other
+        }
+
         /// "" if the problem is not that of one service.
         public var service: String
         /// "" if the text names no node.
         public var node: String
         public var text: String
+        public var code: Code
 
-        public init(service: String, node: String = "", text: String) {
+        public init(service: String, node: String = "", text: String, code: Code = .other) {
+            self.code = code
             self.service = service
             self.node = node
             self.text = text

@@ -8,10 +8,10 @@ import Units
 
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "doctor", abstract: "Says what is wrong in the cluster, and what fixes it",
+        commandName: "doctor", abstract: "Troubleshoots the cluster: finds problems and suggests fixes",
         discussion: """
-            Looks at the quorum, lag, disks, clocks, certificates, versions, links, client agents, tokens, proxies, routes and \
-            backups. It works on any node, also without a leader, and answers within 5 s.
+            Checks quorum, replication lag, disks, clocks, certificates, versions, links, client agents, tokens, proxies, routes and \
+            backups. It works on any node, even without a leader, and finishes within 5 s.
 
             The token needs operator:read. It sees the proxies and routes of the services that it may read.
 
@@ -51,23 +51,25 @@ struct DoctorCommand: AsyncParsableCommand {
                 client, "The agent at \(client.base) does not answer in time.",
                 remedy: "Ask another node with -http-addr. If this one hangs, restart it on its machine.",
                 command: "sudo systemctl restart serai")
-        case .failure(let error): return Self.noAnswer("\(error)".prefix { $0 != "\n" }, client)
+        case .failure(let error): return Self.noResponse(error, client)
         case .success(let reply):
             return (reply.status == 200 ? try? reply.decoded(Report.self) : nil) ?? Self.refusal(reply, client)
         }
     }
 
-    private static func noAnswer(_ reason: Substring, _ client: APIClient) -> Report {
+    private static func noResponse(_ error: any Error, _ client: APIClient) -> Report {
+        let reason: Substring = "\(error)".prefix { $0 != "\n" }
+        let cause: APIClientError.ConnectionFailure? = (error as? APIClientError)?.connectionFailure
         let base: String = "\(client.base)"
         let secure: String = Shell.line(
             "serai doctor -http-addr \(value: base.replacing("http://", with: "https://")) -ca-file /run/serai/ca.pem")
         let advice: (remedy: String, command: String) =
-            if reason.contains("certificate") {
+            if cause == .invalidCertificate {
                 (
                     "The agent runs. Name the cluster's CA, and an address that its certificate has.",
                     secure
                 )
-            } else if reason.contains("closed the connection"), !base.hasPrefix("https://") {
+            } else if cause == .closedByAgent, !base.hasPrefix("https://") {
                 ("The port may speak HTTPS.", secure)
             } else {
                 ("Start Serai on that machine, or ask another node with -http-addr.", "sudo systemctl start serai")

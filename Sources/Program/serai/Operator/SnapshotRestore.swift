@@ -14,18 +14,18 @@ import WebClient
 
 struct SnapshotRestore: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "restore", abstract: "Replaces the cluster's state with a saved one",
+        commandName: "restore", abstract: "Restores the cluster's state from a snapshot",
         discussion: """
-            Says first what will be lost, on standard error. Typed at a terminal, it then asks whether to go on; in a \
-            script it restores. -dry-run only compares. The backup may be one of Consul.
+            First reports what will be lost, on standard error. Run interactively, it then asks for confirmation; in a \
+            script it restores. -dry-run only compares. Consul snapshots are accepted, too.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Flag(name: .customLong("dry-run"), help: "Say what would be lost, and change nothing.") var isDryRun = false
-    @Flag(name: .customLong("force"), help: "Don't ask at a terminal.") var isForced = false
-    @Flag(name: .customLong("consul-is-lost"), help: "End a migration whose Consul will never answer again.")
+    @Flag(name: .customLong("force"), help: "Don't ask for confirmation.") var isForced = false
+    @Flag(name: .customLong("consul-is-lost"), help: "End a migration whose Consul is permanently unreachable.")
     var endsMigration: Bool = false
     @OptionGroup(title: "S3") var store: BackupStoreOptions
-    @Argument(help: "The file to read, or s3://BUCKET/FOLDER/NAME; - is standard input.") var files: [String] = []
+    @Argument(help: "The file to read, or s3://BUCKET/PREFIX/NAME; - is standard input.") var files: [String] = []
 
     private static let failing = "Error restoring snapshot"
 
@@ -122,7 +122,7 @@ struct SnapshotRestore: AsyncParsableCommand {
             let pieces = try await S3Folder(location).read(name, upTo: Int(Registry.largestRestore))
             return try await BackupInput(copying: "Reading \(name)", pieces)
         } catch {
-            let hint = "\(error)".contains("NoSuchKey") ? "\n\(advice)." : ""
+            let hint: String = (error as? AWSError)?.code == "NoSuchKey" ? "\n\(advice)." : ""
             throw CommandFailure("Error opening snapshot file: \(url): \(error)\(hint)")
         }
     }
