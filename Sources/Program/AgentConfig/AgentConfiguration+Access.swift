@@ -13,29 +13,30 @@ extension ConfigurationKeys {
             "`allow` or `deny`: decides where no rule of a token does"),
         .used(
             "acl.down_policy", .choice(\.access.downPolicy, "one of \(downPolicies)"), default: "`extend-cache`",
-            "what an agent does with a token while no server answers: `extend-cache` and `async-cache` use the last known rights; or `allow`, `deny`"
+            "what an agent does with a token while no server is reachable: `extend-cache` and `async-cache` use the last known permissions; or `allow`, `deny`"
         ),
         .used(
             "acl.token_ttl", .duration(\.access.tokenTTL), default: "30s",
-            "how long an agent uses the rights of a token before it asks again; changes arrive at once"),
+            "how long an agent caches the permissions of a token; changes arrive at once"),
         .used(
             "acl.longest_extension", .duration(\.access.longestExtension), default: "24h",
             "how long `extend-cache` works without a server; only in Serai"),
         .used(
             "acl.enable_key_list_policy", .flag(\.access.listsKeysByRight), default: "false",
-            "lists of keys need the right `list`"),
+            "listing keys in the KV store needs the `list` permission"),
         .used(
             "acl.require_https_for_tokens", .flag(\.access.requiresHTTPS), default: "false",
             "refuses tokens that arrive over plain HTTP from other machines; only in Serai"),
         .used(
             "acl.record_uses", .flag(\.access.recordsUses), default: "true",
-            "counts which rights are used and by whom, for `serai acl dry-run` and `serai acl unused`; only in Serai"),
+            "counts which permissions are used and by whom, for `serai acl dry-run` and `serai acl unused`; only in Serai"
+        ),
         .used(
             "acl.enable_token_persistence", .flag(\.keepsTokens), default: "false",
             "tokens that were set over the API survive a restart"),
         .used(
             "acl.tokens.initial_management", .text(\.initialManagementToken, as: { Secret($0) }),
-            "a UUID: the leader creates this token with all rights; `serai acl bootstrap` is then refused",
+            "a UUID: the leader creates this token with all permissions; `serai acl bootstrap` is then refused",
             alias: "acl.tokens.master"),
         .used("acl.tokens.master", .text, "the same as `initial_management`"),
         .live("acl.tokens.default", .secret(\.accessTokens.standard), "token for all requests without one"),

@@ -102,9 +102,11 @@ extension ConfigurationKeys {
             "snapshot_agent.snapshot.interval", .duration, default: "`1h`",
             "time between two [scheduled backups](../guides/backups.md#make-backups-on-a-schedule) of the cluster"),
         .live("snapshot_agent.snapshot.retain", .count, default: "30", "how many of them stay; 0 keeps all"),
-        .live("snapshot_agent.local_storage.path", .text, "the folder for them; created if missing"),
+        .live("snapshot_agent.local_storage.path", .text, "the directory for them; created if missing"),
         .live("snapshot_agent.aws_storage.s3_bucket", .text, "the [bucket](../guides/backups.md#into-s3) for them"),
-        .live("snapshot_agent.aws_storage.s3_key_prefix", .text, default: "`consul-snapshot`", "the folder in it"),
+        .live(
+            "snapshot_agent.aws_storage.s3_key_prefix", .text, default: "`consul-snapshot`",
+            "the key prefix in the bucket"),
         .live("snapshot_agent.aws_storage.s3_region", .text, default: "that of the machine", "its region"),
         .live("snapshot_agent.aws_storage.s3_endpoint", .text, "the URL of another store with the API of S3"),
         .live(

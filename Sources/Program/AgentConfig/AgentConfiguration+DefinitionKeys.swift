@@ -119,7 +119,7 @@ extension ConfigurationKeys {
         .live("state", .text, default: "`any`", "for type `checks`: only checks with this status"),
         .live("name", .text, default: "all", "for type `event`: only events with this name"),
         .live("filter", .text, "filter expression, as in the HTTP API"),
-        .live("stale", .flag, default: "false", "any server may answer"),
+        .live("stale", .flag, default: "false", "allow stale reads from any server"),
         .live("token", .text, "token for the requests"),
         .live("handler_type", .text, default: "`script`", "`script` or `http`"),
         .live("args", .texts, "program and arguments; gets JSON on standard input and the index in `CONSUL_INDEX`"),

@@ -51,8 +51,8 @@ public enum AgentFlags {
     }
 
     private static let withoutKey: [Flag] = [
-        Flag("config-dir", .configDirectory, "", "folder whose .hcl and .json files are read in order; repeatable"),
-        Flag("config-file", .configFile, "", "HCL or JSON file, or a folder with such files; repeatable"),
+        Flag("config-dir", .configDirectory, "", "directory whose .hcl and .json files are read in order; repeatable"),
+        Flag("config-file", .configFile, "", "HCL or JSON file, or a directory with such files; repeatable"),
         Flag("config-format", .configFormat, "", "hcl or json: format of all files, whatever their names"),
         Flag(
             "dev", .flag, "",

@@ -36,8 +36,8 @@ enum ConfigurationKeys {
             "number of servers that create the cluster together",
             flags: ["bootstrap-expect": "number of servers that create the cluster together"]),
         .used(
-            "data_dir", .text(\.dataDirectory), "required: folder for all data that must survive a restart",
-            flags: ["data-dir": "folder for data that must survive a restart"]),
+            "data_dir", .text(\.dataDirectory), "required: directory for all data that must survive a restart",
+            flags: ["data-dir": "directory for data that must survive a restart"]),
         .used(
             "node_name", .text(\.nodeName, .nodeName), default: "host name", "name of this node",
             flags: ["node": "this node's name, the host's by default"]),
@@ -145,7 +145,7 @@ enum ConfigurationKeys {
             flags: ["retry-max": "how many -retry-interval without a server until the agent exits"]),
         .used(
             "retry_interval", .duration(\.retryInterval, .positive), default: "30s",
-            "unit of `retry_max`, and the [pause](../guides/joining.md#when-a-node-asks) between questions to a cloud; the node asks "
+            "unit of `retry_max`, and the [interval](../guides/joining.md#when-a-node-asks) between cloud auto-join queries; the node retries "
                 + "servers more often than this",
             flags: ["retry-interval": "unit of -retry-max, 30s by default"]),
     ]
@@ -160,7 +160,7 @@ enum ConfigurationKeys {
             flags: ["log-json": "log as JSON"]),
         .used(
             "log_file", .text(\.logFile.path),
-            "also write the log to this file, or to `consul.log` in this folder. SIGHUP opens it again",
+            "also write the log to this file, or to `consul.log` in this directory. SIGHUP opens it again",
             flags: ["log-file": "also write the log to this file"]),
         .used(
             "log_rotate_bytes", .count(\.logFile.rotateBytes), default: "0",
@@ -233,14 +233,14 @@ enum ConfigurationKeys {
             "on servers: how long an agent can be silent before its node and services leave the catalog"),
         .used(
             "journal_retention", .duration(\.journalRetention), default: "24h",
-            "on servers: how long the journal of changes goes back; the same on each; only in Serai"),
+            "on servers: retention period of the change journal; the same on each; only in Serai"),
         .used(
             "performance.raft_multiplier", .count, default: "1",
             "1 to 10: multiplies the timings that `raft` does not set; for slow networks"),
         .used(
             "performance.event_loops", .count(\.performance.eventLoops, .range(1...1024)),
-            default: "processors − 1, at least 1",
-            "threads that serve connections; more threads answer more reads at once and make each write more expensive; "
+            default: "CPU cores − 1, at least 1",
+            "threads that serve connections; more threads raise read throughput and make each write more expensive; "
                 + "only in Serai"),
         .used(
             "performance.leave_drain_time", .duration(\.performance.leaveDrainTime), default: "5s",
@@ -274,7 +274,7 @@ enum ConfigurationKeys {
         .used(
             "limits.http_max_conns_per_client", .count(\.http.maximumConnectionsPerClient, as: { max($0, 0) }),
             default: "0",
-            "HTTP connections from one address; more are answered with 429. 0: only the total is limited, to 32768. "
+            "HTTP connections from one address; more are rejected with 429. 0: only the total is limited, to 32768. "
                 + "Consul's default is 200"),
         .ignored("limits.rpc_max_conns_per_client", "a node has at most two connections to each server"),
         .ignored("limits.rpc_client_timeout", "each request has its own timeout"),
@@ -293,7 +293,7 @@ enum ConfigurationKeys {
         ),
         .live(
             "limits.request_limits.read_rate", .number(\.http.rates.read), default: "-1",
-            "reads per second that a server answers; -1: no limit"),
+            "reads per second that a server accepts; -1: no limit"),
         .live(
             "limits.request_limits.write_rate", .number(\.http.rates.write), default: "-1",
             "writes per second that a server accepts; -1: no limit"),
@@ -345,7 +345,7 @@ enum ConfigurationKeys {
             "a server that has not heard from a leader for longer asks for one before it answers"),
         .live(
             "recursors", .recursors(\.dnsListener.recursion.recursors),
-            "DNS servers for all other names: addresses or host names; without any, such questions are refused",
+            "DNS servers for all other names: addresses or host names; without any, such queries are refused",
             flags: ["recursor": "DNS server for all other names; repeatable"]),
         .live(
             "dns_config.recursor_timeout", .duration(\.dnsListener.recursion.timeout), default: "2s",
@@ -370,20 +370,20 @@ enum ConfigurationKeys {
             "on servers: what a key name with `//`, `.` or `..` means: `auto`, `exact` or `clean`; only in Serai"),
         .used(
             "http_config.response_headers", .headers(\.http.responseHeaders),
-            "headers for every answer that does not have them"),
+            "headers for every response that does not have them"),
         .used(
             "http_config.allowed_hosts", .texts(\.http.allowedHosts, as: { Set($0.map(\.asciiLowercased)) }),
             "names under which browsers may use this agent: [The web interface](../guides/ui.md#under-another-name)"),
         .used(
             "http_config.block_endpoints", .texts(\.http.blockedPaths),
-            "paths with one of these prefixes are answered with 403"),
+            "paths with one of these prefixes are rejected with 403"),
         .used(
             "http_config.allow_write_http_from", .texts(\.allowWriteFrom, .addressRanges), default: "all",
-            "address ranges that may write, such as `10.0.0.0/8`; writes from other addresses are answered with 403",
+            "address ranges that may write, such as `10.0.0.0/8`; writes from other addresses are rejected with 403",
             flags: ["allow-write-http-from": "address range that may write; repeatable"]),
         .ignored(
             "http_config.use_cache",
-            "a request with `?cached` always gets an answer from the agent's copy; leave the parameter out"),
+            "a request with `?cached` is always served from the agent's cache; leave the parameter out"),
         .ignored("http_config.max_header_bytes", "headers may always have 80 KiB"),
         .ignored("http_config.read_timeout", ownTimeouts), .ignored("http_config.read_header_timeout", ownTimeouts),
         .ignored("http_config.write_timeout", ownTimeouts), .ignored("http_config.idle_timeout", ownTimeouts),
@@ -399,7 +399,7 @@ enum ConfigurationKeys {
             flags: ["enable-local-script-checks": "allow script checks from configuration files"]),
         .used(
             "check_update_interval", .duration(\.local.checkUpdateInterval), default: "5m",
-            "how often an output that changed alone is written to the log; from 5m on only if no server accepts it "
+            "how often a check's output is written to the Raft log if only the output changed; from 5m on only if no server accepts it "
                 + "otherwise; 0s: at once"),
         .used(
             "check_deregister_interval_min", .lowerLimit(\.local.minimumDeregisterAfter).lenient(), default: "1m",

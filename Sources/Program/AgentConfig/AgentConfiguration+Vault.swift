@@ -66,7 +66,7 @@ extension ConfigurationKeys {
         .used(
             "connect.ca_config.ca_file", .text, default: "the system's",
             "the CAs that Vault's certificate is checked with"),
-        .used("connect.ca_config.ca_path", .text, "a folder of such files, if `ca_file` is not set"),
+        .used("connect.ca_config.ca_path", .text, "a directory of such files, if `ca_file` is not set"),
         .used("connect.ca_config.cert_file", .text, "a client certificate for Vault"),
         .used("connect.ca_config.key_file", .text, "its key"),
         .used(

@@ -77,7 +77,7 @@ extension ConfigurationKeys {
             "address of the Prometheus from which the web interface has requests and failures"),
         .used(
             "ui_config.metrics_proxy.path_allowlist", .texts, default: "`/api/v1/query`, `/api/v1/query_range`",
-            "paths below it that may be asked"),
+            "paths below it that may be requested"),
         .used(
             "ui_config.metrics_proxy.add_headers", .any,
             "headers for these requests: a list of objects with `name` and `value`"),

@@ -28,7 +28,7 @@ struct ConnectCAGet: AsyncParsableCommand {
 struct ConnectCASet: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "set-config",
-        abstract: "Changes the CA's settings; other keys, certificates or a mount of Vault may bring a new root")
+        abstract: "Changes the CA's settings; other keys, certificates or another Vault mount may rotate the root")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(
         name: .customLong("config-file"),

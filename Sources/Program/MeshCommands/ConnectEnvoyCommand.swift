@@ -44,7 +44,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
     @Option(
         name: .customLong("envoy-ready-bind-address"),
         help: .init(
-            "Address for /ready, which answers when Envoy is ready; a gateway's own address by default.",
+            "Address for /ready, which succeeds when Envoy is ready; a gateway's own address by default.",
             valueName: "address"))
     var readyHost = ""
     @Option(name: .customLong("envoy-ready-bind-port"), help: .init("Port for /ready.", valueName: "port"))

@@ -8,7 +8,7 @@ import Units
 
 struct ConnectProxy: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "proxy", abstract: "Runs the built-in proxy: mutual TLS for a service, without Envoy")
+        commandName: "proxy", abstract: "Runs the built-in proxy: mTLS for a service, without Envoy")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(
         name: .customLong("sidecar-for"),

@@ -21,7 +21,7 @@ public struct PrometheusOptions: ParsableArguments {
         name: .customLong("prometheus-ca-file"),
         help: .init("PEM file with the CA for clients that show a certificate there.", valueName: "file"))
     var caFile = ""
-    @Option(name: .customLong("prometheus-ca-path"), help: .init("Folder with such files.", valueName: "folder"))
+    @Option(name: .customLong("prometheus-ca-path"), help: .init("Directory with such files.", valueName: "directory"))
     var caPath = ""
 
     public init() {}

@@ -6,7 +6,7 @@ import Terminal
 struct ConnectRedirectTraffic: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "redirect-traffic",
-        abstract: "Leads all TCP connections of this machine through the proxy of its service",
+        abstract: "Redirects all TCP connections of this machine through a transparent proxy",
         discussion: """
             Replaces the rules of an earlier call. The rules are gone after a restart of the machine. Needs nftables, and root or \
             CAP_NET_ADMIN.
@@ -29,12 +29,12 @@ struct ConnectRedirectTraffic: AsyncParsableCommand {
     var outboundPort: Int?
     @Option(
         name: .customLong("consul-dns-ip"),
-        help: .init("Send all DNS questions to this address.", valueName: "address"))
+        help: .init("Send all DNS queries to this address.", valueName: "address"))
     var nameServer: String?
     @Option(
         name: .customLong("consul-dns-port"),
         help: .init(
-            "Send all DNS questions to this port; of 127.0.0.1, unless -consul-dns-ip is set.", valueName: "port"))
+            "Send all DNS queries to this port; of 127.0.0.1, unless -consul-dns-ip is set.", valueName: "port"))
     var namePort: Int?
     @Option(
         name: .customLong("exclude-inbound-port"),

@@ -21,7 +21,7 @@ public struct XdsOptions: ParsableArguments {
     var caFile: String?
     @Option(
         name: .customLong("grpc-ca-path"),
-        help: .init("Folder with such files (CONSUL_GRPC_CAPATH).", valueName: "folder"))
+        help: .init("Directory with such files (CONSUL_GRPC_CAPATH).", valueName: "directory"))
     var caPath: String?
 
     public init() {}

@@ -41,7 +41,7 @@ public struct APIOptions: ParsableArguments, Sendable {
 
     @Option(
         name: .customLong("ca-path"),
-        help: .init("Folder with such files (CONSUL_CAPATH).", valueName: "folder"))
+        help: .init("Directory with such files (CONSUL_CAPATH).", valueName: "directory"))
     public var caPath: String?
 
     @Option(
@@ -61,7 +61,7 @@ public struct APIOptions: ParsableArguments, Sendable {
 
     @Option(
         name: .customLong("datacenter"),
-        help: .init("Datacenter to ask; the agent's own by default.", valueName: "name"))
+        help: .init("Datacenter to query; the agent's own by default.", valueName: "name"))
     public var datacenter: String?
 
     @Option(
@@ -72,7 +72,7 @@ public struct APIOptions: ParsableArguments, Sendable {
         name: .customLong("partition"), help: .init("Only default exists (CONSUL_PARTITION).", valueName: "name"))
     public var partition: String?
 
-    @Flag(name: .customLong("stale"), help: "Let any server answer, possibly with old data.")
+    @Flag(name: .customLong("stale"), help: "Let any server respond, possibly with stale data.")
     public var stale = false
 
     @Option(name: .customLong("format"), help: .init("pretty or json.", valueName: "form"))

@@ -7,7 +7,7 @@ struct CompletionCommand: AsyncParsableCommand {
         usage: "\(Invocation.programName) completion SHELL",
         discussion: """
             bash: eval "$(\(Invocation.programName) completion bash)" in ~/.bashrc
-            zsh:  \(Invocation.programName) completion zsh > a folder of $fpath, as _\(Invocation.programName)
+            zsh:  \(Invocation.programName) completion zsh > a directory of $fpath, as _\(Invocation.programName)
             fish: \(Invocation.programName) completion fish > ~/.config/fish/completions/\(Invocation.programName).fish
             """)
     @Argument(help: "bash, zsh or fish.") var shells: [String] = []

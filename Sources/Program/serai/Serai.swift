@@ -16,7 +16,7 @@ public struct Serai: AsyncParsableCommand {
     public static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: Invocation.programName,
-            abstract: "Service catalog, keys, health and names, with Consul's API.",
+            abstract: "Service discovery, health checks, KV store, DNS and service mesh, with Consul's API.",
             version: Version.text, subcommands: commands)
     }
 

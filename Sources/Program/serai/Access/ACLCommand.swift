@@ -6,7 +6,7 @@ import Units
 
 struct ACLCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "acl", abstract: "Manages access control: who may do what",
+        commandName: "acl", abstract: "Manages ACLs: tokens, policies, roles and auth methods",
         subcommands: [
             ACLAuthMethod.self, ACLBindingRule.self, ACLBootstrap.self, ACLDryRun.self, ACLExplain.self,
             ACLPolicy.self, ACLRole.self, ACLSetAgentToken.self, ACLStatus.self, ACLTemplatedPolicy.self, ACLToken.self,
@@ -21,8 +21,9 @@ struct MetaOption: ParsableArguments {
 
 struct ACLBootstrap: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "bootstrap", abstract: "Makes the first token, which may do everything",
-        discussion: "Works once. Keep the SecretID in a safe place, and make a token with fewer rights for each use.")
+        commandName: "bootstrap", abstract: "Bootstraps the ACL system and creates the initial management token",
+        discussion:
+            "Works once. Keep the SecretID in a safe place, and create a token with fewer permissions for each use.")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Argument(help: .init("File with the secret that the token gets, a UUID; - is standard input.", valueName: "file"))
     var files: [String] = []
@@ -45,10 +46,10 @@ struct ACLBootstrap: AsyncParsableCommand {
 
 struct ACLSetAgentToken: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "set-agent-token", abstract: "Gives the agent a token for its own work",
+        commandName: "set-agent-token", abstract: "Sets one of the agent's ACL tokens",
         discussion: """
             TYPE is default, agent, recovery, replication, config_file_service_registration or dns. The agent keeps the \
-            token until it stops, or for good with acl { enable_token_persistence = true }.
+            token until it stops, or permanently with acl { enable_token_persistence = true }.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Argument(

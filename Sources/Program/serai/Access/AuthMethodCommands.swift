@@ -84,7 +84,7 @@ struct AuthMethodOptions: ParsableArguments {
 }
 
 struct ACLAuthMethodCreate: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "create", abstract: "Makes an auth method")
+    static let configuration = CommandConfiguration(commandName: "create", abstract: "Creates an auth method")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("name"), help: "Its name.") var name: String?
     @Option(name: .customLong("type"), help: "jwt, oidc or kubernetes.") var type: String?
@@ -113,8 +113,8 @@ struct ACLAuthMethodCreate: AsyncParsableCommand {
 
 struct ACLAuthMethodUpdate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "update", abstract: "Changes an auth method",
-        discussion: "What no flag names stays as it is. -config replaces all settings of the type.")
+        commandName: "update", abstract: "Updates an auth method",
+        discussion: "Fields without a flag are unchanged. -config replaces all settings of the type.")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("name"), help: "The method's name.") var name: String?
     @OptionGroup var options: AuthMethodOptions
@@ -152,7 +152,7 @@ struct ACLAuthMethodRead: AsyncParsableCommand {
 
 struct ACLAuthMethodDelete: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "delete", abstract: "Deletes an auth method, its binding rules and all tokens that it made")
+        commandName: "delete", abstract: "Deletes an auth method, its binding rules and all tokens that it issued")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("name"), help: "The method's name.") var name: String?
 

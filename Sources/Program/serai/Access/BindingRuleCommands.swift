@@ -6,7 +6,7 @@ import Units
 
 struct ACLBindingRule: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "binding-rule", abstract: "Manages binding rules: the rights that logins get",
+        commandName: "binding-rule", abstract: "Manages binding rules: the permissions that logins get",
         subcommands: [
             ACLBindingRuleCreate.self, ACLBindingRuleDelete.self, ACLBindingRuleList.self, ACLBindingRuleRead.self,
             ACLBindingRuleUpdate.self,
@@ -47,7 +47,7 @@ struct BindingRuleOptions: ParsableArguments {
 }
 
 struct ACLBindingRuleCreate: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "create", abstract: "Makes a binding rule")
+    static let configuration = CommandConfiguration(commandName: "create", abstract: "Creates a binding rule")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("method"), help: "The auth method whose logins the rule is for.") var method: String?
     @OptionGroup var options: BindingRuleOptions
@@ -76,7 +76,7 @@ struct BindingRuleID: ParsableArguments {
 
 struct ACLBindingRuleUpdate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "update", abstract: "Changes a binding rule", discussion: "What no flag names stays as it is.")
+        commandName: "update", abstract: "Updates a binding rule", discussion: "Fields without a flag are unchanged.")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @OptionGroup var rule: BindingRuleID
     @OptionGroup var options: BindingRuleOptions
@@ -116,7 +116,7 @@ struct ACLBindingRuleRead: AsyncParsableCommand {
 
 struct ACLBindingRuleDelete: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "delete", abstract: "Deletes a binding rule; existing tokens keep their rights")
+        commandName: "delete", abstract: "Deletes a binding rule; existing tokens keep their permissions")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @OptionGroup var rule: BindingRuleID
 

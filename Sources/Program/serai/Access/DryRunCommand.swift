@@ -9,19 +9,19 @@ struct ACLDryRun: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dry-run", abstract: "Shows which requests default_policy = \"deny\" would refuse",
         discussion: """
-            All nodes count which rights are used. This command checks which of those of the last day \
+            All nodes count which permissions are used. This command checks which of those of the last day \
             the tokens grant. \
-            -write makes a folder with policies, and a script that creates them and their tokens. They allow what was \
+            -write creates a directory with policies, and a script that creates them and their tokens. They allow what was \
             used, and no more unless they say so. Read them before you run the script.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(
         name: .customLong("since"),
-        help: .init("Only rights that were used in this time, such as 10m; at most 24h.", valueName: "time"))
+        help: .init("Only permissions that were used in this time, such as 10m; at most 24h.", valueName: "time"))
     var since = "24h"
     @Option(
         name: .customLong("write"),
-        help: .init("Write policies and a script into this new folder.", valueName: "folder"))
+        help: .init("Write policies and a script into this new directory.", valueName: "directory"))
     var folder: String?
     @Flag(
         name: .customLong("anonymous"),

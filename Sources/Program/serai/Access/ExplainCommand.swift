@@ -9,14 +9,16 @@ struct ACLExplain: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "explain", abstract: "Shows which rule allows or refuses a request, and what would change that",
         discussion: """
-            \(Invocation.programName) acl explain service:write api asks for the token that the request carries, \
-            \(Invocation.programName) acl explain -accessor 986193b5 key:read app/config for another one. Resources are \
+            \(Invocation.programName) acl explain service:write api checks the token that the request carries, \
+            \(Invocation.programName) acl explain -accessor 986193b5 key:read app/config another one. Resources are \
             \(AccessResource.allCases.map(\.name).joined(separator: ", ")).
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
-    @Option(name: .customLong("accessor"), help: "AccessorID of the token in question, or its beginning.")
+    @Option(name: .customLong("accessor"), help: "AccessorID of the token to check, or a prefix of it.")
     var accessor: String?
-    @Argument(help: .init("The right, as resource:access, and the name of the resource.", valueName: "right and name"))
+    @Argument(
+        help: .init(
+            "The permission, as resource:access, and the name of the resource.", valueName: "permission and name"))
     var arguments: [String] = []
 
     func run() async throws {

@@ -7,8 +7,9 @@ import Units
 
 struct LoginCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "login", abstract: "Gets a token for a credential of another system",
-        discussion: "Writes the token's SecretID into the sink file, which only you can read. logout ends the token.")
+        commandName: "login", abstract: "Exchanges a credential of an auth method for an ACL token",
+        discussion: "Writes the token's SecretID into the sink file, which only you can read. logout revokes the token."
+    )
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("method"), help: "The auth method.") var method: String?
     @Option(name: .customLong("type"), help: "oidc to log in with a browser; not needed for other types.") var type:
@@ -75,7 +76,7 @@ struct LoginCommand: AsyncParsableCommand {
 
 struct LogoutCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "logout", abstract: "Ends a token that came from a login",
+        commandName: "logout", abstract: "Revokes a token that was created by login",
         discussion: "-token-file names the file that login has written.")
     @OptionGroup(title: "HTTP API") var api: APIOptions
 

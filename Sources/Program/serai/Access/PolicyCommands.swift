@@ -40,7 +40,7 @@ struct ObjectOptions: ParsableArguments {
 }
 
 struct ACLPolicyCreate: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "create", abstract: "Makes a policy")
+    static let configuration = CommandConfiguration(commandName: "create", abstract: "Creates a policy")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("name"), help: "The policy's name.") var name: String?
     @OptionGroup var options: PolicyOptions
@@ -59,7 +59,7 @@ struct ACLPolicyCreate: AsyncParsableCommand {
 
 struct ACLPolicyUpdate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "update", abstract: "Changes a policy", discussion: "What no flag names stays as it is.")
+        commandName: "update", abstract: "Updates a policy", discussion: "Fields without a flag are unchanged.")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @OptionGroup var object: ObjectOptions
     @OptionGroup var options: PolicyOptions
@@ -96,7 +96,7 @@ struct ACLPolicyRead: AsyncParsableCommand {
 
 struct ACLPolicyDelete: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "delete", abstract: "Deletes a policy; tokens and roles lose its rights")
+        commandName: "delete", abstract: "Deletes a policy; tokens and roles lose its permissions")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @OptionGroup var object: ObjectOptions
 

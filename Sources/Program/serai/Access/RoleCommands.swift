@@ -11,7 +11,7 @@ struct ACLRole: AsyncParsableCommand {
 }
 
 struct ACLRoleCreate: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "create", abstract: "Makes a role")
+    static let configuration = CommandConfiguration(commandName: "create", abstract: "Creates a role")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("name"), help: "The role's name.") var name: String?
     @Option(name: .customLong("description"), help: "What the role is for.") var description: String?
@@ -37,8 +37,8 @@ struct ACLRoleCreate: AsyncParsableCommand {
 
 struct ACLRoleUpdate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "update", abstract: "Changes a role",
-        discussion: "Adds the policies and identities that flags name to those of the role.")
+        commandName: "update", abstract: "Updates a role",
+        discussion: "Adds the given policies and identities to the role.")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("id"), help: "The role's ID, or its beginning.") var id: String?
     @Option(name: .customLong("name"), help: "Its new name.") var name: String?
@@ -81,7 +81,7 @@ struct ACLRoleRead: AsyncParsableCommand {
 
 struct ACLRoleDelete: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "delete", abstract: "Deletes a role; tokens lose its rights")
+        commandName: "delete", abstract: "Deletes a role; tokens lose its permissions")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @OptionGroup var object: ObjectOptions
 

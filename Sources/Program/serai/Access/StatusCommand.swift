@@ -5,7 +5,7 @@ import Units
 
 struct ACLStatus: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "status", abstract: "Shows what an agent's own tokens may do, and what they lack",
+        commandName: "status", abstract: "Shows which permissions an agent's own tokens have and lack",
         discussion: """
             An agent uses them for DNS, for requests without a token, and to write its services into the catalog. \
             -http-addr names another agent.

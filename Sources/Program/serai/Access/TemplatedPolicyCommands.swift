@@ -6,7 +6,7 @@ import Units
 
 struct ACLTemplatedPolicy: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "templated-policy", abstract: "Shows the ready-made policies for services, nodes and others",
+        commandName: "templated-policy", abstract: "Shows the templated policies for services, nodes and others",
         subcommands: [ACLTemplatedPolicyList.self, ACLTemplatedPolicyPreview.self, ACLTemplatedPolicyRead.self])
 }
 

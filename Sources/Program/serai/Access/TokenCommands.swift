@@ -6,7 +6,7 @@ import Units
 
 struct ACLToken: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Manages tokens: the secrets that requests carry, with their rights",
+        commandName: "token", abstract: "Manages tokens: the secrets that requests carry, with their permissions",
         subcommands: [
             ACLTokenClone.self, ACLTokenCreate.self, ACLTokenDelete.self, ACLTokenList.self, ACLTokenRead.self,
             ACLTokenUpdate.self,
@@ -27,7 +27,7 @@ struct TokenOptions: ParsableArguments {
 }
 
 struct ACLTokenCreate: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "create", abstract: "Makes a token")
+    static let configuration = CommandConfiguration(commandName: "create", abstract: "Creates a token")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("name"), help: "The token's name.") var name: String?
     @Option(name: .customLong("description"), help: "What the token is for.") var description: String?
@@ -131,10 +131,10 @@ struct ReplacedTemplateOptions: ParsableArguments {
 
 struct ACLTokenUpdate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "update", abstract: "Changes a token",
+        commandName: "update", abstract: "Updates a token",
         discussion: """
-            -policy-name, -role-name and their like replace what the token has of this kind; -append-… adds to it. What no \
-            flag names stays as it is.
+            -policy-name, -role-name and similar flags replace the token's current list; -append-… adds to it. Fields \
+            without a flag are unchanged.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @OptionGroup var token: TokenOptions
@@ -172,7 +172,7 @@ struct ACLTokenUpdate: AsyncParsableCommand {
 
 struct ACLTokenClone: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "clone", abstract: "Makes a token with the rights of another")
+        commandName: "clone", abstract: "Creates a token with the permissions of another")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @OptionGroup var token: TokenOptions
     @Option(name: .customLong("description"), help: "What the new token is for; the other's by default.")

@@ -46,7 +46,7 @@ struct VersionCommand: AsyncParsableCommand {
 
 struct ClusterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "Manages the cluster's key and join tokens, and shuts out nodes",
+        commandName: "cluster", abstract: "Manages the cluster's key and join tokens, and bans nodes",
         subcommands: [
             ClusterInit.self, ClusterKeyStatus.self, ClusterListTokens.self, ClusterRevokeToken.self,
             ClusterRotateKey.self, ClusterShutOut.self, ClusterToken.self,
@@ -64,7 +64,8 @@ struct ClusterInit: AsyncParsableCommand {
             From these, every node also gets a certificate for HTTPS, which it renews itself.
             """)
 
-    @Option(name: .customLong("out"), help: "Folder for the files. It is created if it does not exist.") var out = "."
+    @Option(name: .customLong("out"), help: "Directory for the files. It is created if it does not exist.") var out =
+        "."
     @Option(name: .customLong("datacenter"), help: "Datacenter in the commands that are printed.")
     var datacenter = "dc1"
 

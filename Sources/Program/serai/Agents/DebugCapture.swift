@@ -15,13 +15,13 @@ struct DebugCapture: AsyncParsableCommand {
         discussion: """
             Writes OUTPUT.tar.gz. It contains information about the agent, the cluster and the host (agent, cluster, \
             host), the metrics at each -interval (metrics), and the log (logs). If you interrupt it, it writes what it has \
-            so far. The archive contains names, addresses and metadata, but no values of keys and no secrets.
+            so far. The archive contains names, addresses and metadata, but no KV values and no secrets.
             """)
 
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Flag(
         name: .customLong("archive"), inversion: .prefixedNo,
-        help: "Write one file (the default). With -archive=false, write a folder.")
+        help: "Write one file (the default). With -archive=false, write a directory.")
     var archive = true
     @Option(
         name: .customLong("capture"),

@@ -51,7 +51,7 @@ struct EventCommand: AsyncParsableCommand {
 
 struct MonitorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "monitor", abstract: "Shows an agent's log as it is written",
+        commandName: "monitor", abstract: "Streams an agent's log",
         discussion: "Runs until you interrupt it or the agent stops.")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(

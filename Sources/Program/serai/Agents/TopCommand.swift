@@ -7,7 +7,7 @@ import Units
 
 struct TopCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "top", abstract: "Shows which tokens, nodes and routes cost a node most right now")
+        commandName: "top", abstract: "Shows which tokens, nodes and routes cause the most load on a node")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("limit"), help: "Rows of each table, up to 100.") var limit: Int = 10
 

@@ -14,7 +14,7 @@ struct ValidateCommand: AsyncParsableCommand {
     var fileFormat: String?
     @Option(name: .customLong("format"), help: .init("pretty or json.", valueName: "form"))
     var format: OutputFormat = .pretty
-    @Argument(help: "Files and folders.") var paths: [String] = []
+    @Argument(help: "Files and directories.") var paths: [String] = []
 
     func run() async throws {
         if self.paths.isEmpty { throw CommandFailure("Must specify at least one config file or directory") }

@@ -83,7 +83,7 @@ struct ServicesRegister: AsyncParsableCommand {
     @Option(name: .customLong("kind"), help: "The service's kind.") var kind: String?
     @Option(name: .customLong("tagged-address"), help: "tag=address or tag=address:port; repeatable.")
     var taggedAddresses: [String] = []
-    @Argument(help: "Files of JSON or HCL, or folders of them; - is standard input.") var files: [String] = []
+    @Argument(help: "Files of JSON or HCL, or directories of them; - is standard input.") var files: [String] = []
 
     func run() async throws {
         var definitions: [HCLValue] = []
@@ -172,7 +172,7 @@ struct ServicesDeregister: AsyncParsableCommand {
     @Option(name: .customLong("id"), help: "The instance's id.") var id: String?
     @Option(name: .customLong("node"), help: "Removes the instance for good from this node, through any agent.")
     var node: String?
-    @Argument(help: "Files of JSON or HCL, or folders of them; - is standard input.") var files: [String] = []
+    @Argument(help: "Files of JSON or HCL, or directories of them; - is standard input.") var files: [String] = []
 
     func run() async throws {
         var ids = self.id.map { [$0] } ?? []

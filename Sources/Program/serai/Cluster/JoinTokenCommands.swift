@@ -9,9 +9,9 @@ import Units
 
 struct ClusterToken: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Creates a join token, also for one node name or one use",
+        commandName: "token", abstract: "Creates a join token, optionally limited to one node name or one use",
         discussion: """
-            With -key, or with a file cluster.key in this folder, this needs no running agent. The cluster then learns of the \
+            With -key, or with a file cluster.key in this directory, this needs no running agent. The cluster then learns of the \
             token at its first use. Otherwise, and with -http-addr, it asks the cluster. That needs operator:write, and for a \
             server token also acl:write.
 
@@ -112,9 +112,9 @@ struct ClusterToken: AsyncParsableCommand {
 
 struct ClusterListTokens: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list-tokens", abstract: "Lists join tokens, with the nodes that came in by them",
+        commandName: "list-tokens", abstract: "Lists join tokens, with the nodes that joined with them",
         discussion: """
-            A token that was made from the key file is listed from its first use on. The list contains no secrets. \
+            A token that was created from the key file is listed after its first use. The list contains no secrets. \
             -format=json has all nodes with their ids.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions

@@ -6,16 +6,16 @@ import Units
 
 struct ClusterRotateKey: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "rotate-key", abstract: "Replaces the cluster's key and its CA while everything runs",
+        commandName: "rotate-key", abstract: "Rotates the cluster's key and its CA without downtime",
         discussion: """
             Use it when cluster.key, a server's join token or a server's disk has leaked. All nodes get certificates of a \
-            new CA, and stored secrets are sealed with a new key. Tokens of access control and older backups stay usable. \
-            Older join tokens end. It needs a token with acl:write.
+            new CA, and stored secrets are encrypted with a new key. ACL tokens and older backups stay usable. \
+            Older join tokens become invalid. It needs a token with acl:write.
 
-            The leader does the work, and goes on if this command is interrupted. Run it again to follow an unfinished \
-            replacement; serai cluster key-status only shows it. It waits for nodes that are off, and names them.
+            The leader does the work, and continues if this command is interrupted. Run it again to follow an unfinished \
+            rotation; serai cluster key-status only shows it. It waits for nodes that are offline, and names them.
 
-            Exit status: 0 when the key is replaced, 2 if the replacement still waits after -timeout, 1 for an error.
+            Exit status: 0 when the key is replaced, 2 if the rotation is unfinished after -timeout, 1 for an error.
             """)
 
     @OptionGroup(title: "HTTP API") var api: APIOptions
@@ -115,7 +115,7 @@ struct ClusterRotateKey: AsyncParsableCommand {
 
 struct ClusterKeyStatus: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "key-status", abstract: "Shows which key the cluster has, and how far its replacement is")
+        commandName: "key-status", abstract: "Shows the cluster's current key and the progress of its rotation")
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
     func run() async throws {

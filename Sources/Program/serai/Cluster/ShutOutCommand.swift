@@ -7,7 +7,7 @@ import Units
 
 struct ClusterShutOut: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "shut-out", abstract: "Shuts out a node, such as a stolen one: its certificate is refused",
+        commandName: "shut-out", abstract: "Bans a node, such as a compromised one: its certificate is rejected",
         usage: "\(Invocation.programName) cluster shut-out [flags] NODE | -undo NODE | -list",
         discussion: """
             The servers close the node's connections within seconds, and refuse it from then on, also after restarts and \
@@ -16,7 +16,7 @@ struct ClusterShutOut: AsyncParsableCommand {
 
             The name stays free: a rebuilt machine can join under it, with an empty data directory.
             """)
-    @Flag(name: .customLong("list"), help: "List the nodes that are shut out.") var list = false
+    @Flag(name: .customLong("list"), help: "List the banned nodes.") var list = false
     @Flag(name: .customLong("undo"), help: "Let the node in again.") var undo = false
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Argument(help: .init("The node's name or id.", valueName: "node")) var nodes: [String] = []

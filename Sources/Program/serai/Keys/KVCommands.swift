@@ -8,7 +8,7 @@ import Units
 
 struct KVCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "kv", abstract: "Reads and writes keys",
+        commandName: "kv", abstract: "Reads and writes the KV store",
         subcommands: [KVDelete.self, KVExport.self, KVGet.self, KVImport.self, KVPut.self])
 }
 
@@ -208,7 +208,7 @@ struct KVDelete: AsyncParsableCommand {
 
 struct KVExport: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "export", abstract: "Writes the keys under a prefix as JSON")
+        commandName: "export", abstract: "Exports the keys under a prefix as JSON")
 
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Argument(help: .init("Prefix; everything by default.", valueName: "prefix")) var arguments: [String] = []
@@ -228,7 +228,7 @@ struct KVExport: AsyncParsableCommand {
 
 struct KVImport: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "import", abstract: "Writes keys from the output of kv export")
+        commandName: "import", abstract: "Imports keys from the output of kv export")
 
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("prefix"), help: "Put this before every key.") var prefix = ""

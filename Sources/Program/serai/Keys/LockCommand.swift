@@ -11,11 +11,11 @@ struct LockCommand: AsyncParsableCommand {
         usage: "\(Invocation.programName) lock [flags] PREFIX COMMAND…",
         discussion: """
             Takes the lock PREFIX/.lock, runs COMMAND, and releases the lock when COMMAND ends. With -n, it takes a \
-            place in the semaphore under PREFIX instead. If the lock is lost or this process is killed, COMMAND and all \
+            slot in the semaphore under PREFIX instead. If the lock is lost or this process is killed, COMMAND and all \
             processes that it started get SIGTERM, and SIGKILL five seconds later.
 
             COMMAND gets these environment variables: CONSUL_LOCK_HELD=true; SERAI_LOCK_KEY and SERAI_LOCK_SESSION; \
-            SERAI_LOCK_INDEX, the key's LockIndex; SERAI_LOCK_FENCE, a number that is greater for every later holder. \
+            SERAI_LOCK_INDEX, the key's LockIndex; SERAI_LOCK_FENCE, a fencing token that is greater for every later holder. \
             Send this number with each request to the resource that the lock protects. Then the resource can refuse a \
             former holder.
 

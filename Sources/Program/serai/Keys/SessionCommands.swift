@@ -71,7 +71,7 @@ struct SessionRenew: AsyncParsableCommand {
 }
 
 struct SessionDestroy: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "destroy", abstract: "Ends a session")
+    static let configuration = CommandConfiguration(commandName: "destroy", abstract: "Destroys a session")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Argument(help: "The session's id.") var id: String
 

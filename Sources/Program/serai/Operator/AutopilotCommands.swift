@@ -8,7 +8,7 @@ import Units
 
 struct OperatorAutopilot: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "autopilot", abstract: "Shows and changes how the leader manages servers",
+        commandName: "autopilot", abstract: "Shows and changes the autopilot configuration",
         subcommands: [AutopilotGet.self, AutopilotSet.self, AutopilotState.self])
 }
 
@@ -48,7 +48,8 @@ struct AutopilotSet: AsyncParsableCommand {
     var cleanup: String?
     @Option(
         name: .customLong("last-contact-threshold"),
-        help: .init("A server is unhealthy if it has not answered the leader for this time.", valueName: "duration"))
+        help: .init("A server is unhealthy if it has not responded to the leader for this long.", valueName: "duration")
+    )
     var lastContact: String?
     @Option(
         name: .customLong("max-trailing-logs"),
@@ -171,7 +172,7 @@ struct UsageInstances: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "instances", abstract: "Counts services and their instances, by datacenter")
     @OptionGroup(title: "HTTP API") var api: APIOptions
-    @Flag(name: .customLong("all-datacenters"), help: "Ask every datacenter.") var everywhere = false
+    @Flag(name: .customLong("all-datacenters"), help: "Query every datacenter.") var everywhere = false
     @Flag(name: .customLong("billable"), help: "Only instances that count for a licence of Consul Enterprise.")
     var billable = false
     @Flag(name: .customLong("connect"), help: "Only instances in the service mesh.") var connect = false

@@ -13,7 +13,8 @@ import Units
 
 struct DebugCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "debug", abstract: "Collects information about an agent, or checks a server's log and snapshots",
+        commandName: "debug",
+        abstract: "Collects information about an agent, or checks a server's Raft log and snapshots",
         subcommands: [DebugCapture.self, DebugLog.self, DebugSnapshot.self],
         defaultSubcommand: DebugCapture.self)
 }
@@ -48,7 +49,7 @@ enum ServerFolder {
 
 struct DebugLog: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "log", abstract: "Checks a server's log and shows entries",
+        commandName: "log", abstract: "Checks a server's Raft log and shows entries",
         discussion: """
             By default, the running server at -http-addr shows entries and checks those. With -data-dir, this command \
             reads the data directory of a stopped server, or a copy, and checks every entry. It changes nothing and \
@@ -58,7 +59,7 @@ struct DebugLog: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(
         name: .customLong("data-dir"),
-        help: "A stopped server's data directory. By default, the running server is asked.")
+        help: "A stopped server's data directory. By default, the running server is queried.")
     var directory: String?
     @Option(name: .customLong("from"), help: "First entry to show; the last 20 by default.") var from: UInt64?
     @Option(name: .customLong("to"), help: "Last entry to show.") var to: UInt64?
@@ -163,7 +164,7 @@ struct DebugSnapshot: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(
         name: .customLong("data-dir"),
-        help: "A stopped server's data directory. By default, the running server is asked.")
+        help: "A stopped server's data directory. By default, the running server is queried.")
     var directory: String?
 
     func run() async throws {

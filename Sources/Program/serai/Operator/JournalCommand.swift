@@ -9,7 +9,7 @@ struct JournalCommand: AsyncParsableCommand {
         commandName: "journal", abstract: "Shows what changed, when and by whom",
         usage: "\(Invocation.programName) journal [flags]",
         discussion: """
-            The servers keep the changes of a day: health, registrations, nodes, keys, intentions, configuration and \
+            The servers keep the changes of a day: health, registrations, nodes, KV entries, intentions, configuration and \
             tokens. You see what your token may read.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions

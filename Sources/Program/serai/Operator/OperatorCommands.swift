@@ -19,7 +19,7 @@ struct OperatorRaft: AsyncParsableCommand {
 }
 
 struct RaftListPeers: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "list-peers", abstract: "Lists the servers")
+    static let configuration = CommandConfiguration(commandName: "list-peers", abstract: "Lists the Raft peers")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Flag(name: .customLong("detailed"), help: "Show each server's last log entry, and how many entries it is behind.")
     var detailed = false
@@ -56,7 +56,8 @@ struct RaftListPeers: AsyncParsableCommand {
 }
 
 struct RaftRemovePeer: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "remove-peer", abstract: "Removes a server")
+    static let configuration = CommandConfiguration(
+        commandName: "remove-peer", abstract: "Removes a server from the Raft configuration")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("id"), help: "The server's id.") var id: String?
     @Option(name: .customLong("address"), help: "The server's RPC address.") var address: String?
@@ -76,7 +77,7 @@ struct RaftRemovePeer: AsyncParsableCommand {
 
 struct RaftTransferLeader: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "transfer-leader", abstract: "Hands leadership to another server")
+        commandName: "transfer-leader", abstract: "Transfers leadership to another server")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("id"), help: "The new leader's id; by default the most up-to-date server.") var id:
         String?

@@ -10,7 +10,7 @@ import Units
 /// of writes. It changes nothing without confirmation.
 struct RaftRecover: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "recover", abstract: "After the loss of a majority: goes on with one remaining server",
+        commandName: "recover", abstract: "Recovers from a loss of quorum with one surviving server",
         discussion: """
             Run this on one remaining server, as root or as the owner of its data directory. The server may run or be \
             stopped. It becomes the only server of the cluster. The key, the tokens and the mesh's CA stay, and client \
@@ -18,7 +18,7 @@ struct RaftRecover: AsyncParsableCommand {
 
             Without -confirm or -allow-data-loss, this command changes nothing. It only compares the remaining servers and \
             shows the next step. It finds those that run. Add the data directory of each stopped one, or a copy, with \
-            -survivor, so that the longest log can be found.
+            -survivor, so that the longest Raft log can be found.
             """)
 
     @Option(name: .customLong("data-dir"), help: "Data directory of the server that goes on.") var directory: String
@@ -34,7 +34,9 @@ struct RaftRecover: AsyncParsableCommand {
     var force = false
     @Flag(
         name: .customLong("new-cluster"),
-        help: "Make another cluster, with a new key, from a stopped server. Its tokens and agents don't come along.")
+        help:
+            "Create a separate cluster, with a new key, from a stopped server. Its tokens and agents are not carried over."
+    )
     var newCluster = false
     @Option(name: .customLong("format"), help: .init("pretty or json.", valueName: "form"))
     var format: OutputFormat = .pretty
@@ -194,11 +196,12 @@ struct RaftRejoin: AsyncParsableCommand {
         commandName: "rejoin", abstract: "Lets a server from before a recovery join as a new one",
         discussion: """
             Run this on a lost server that has returned, as root or as the owner of its data directory. The server may run or \
-            be stopped, and needs no join token. Its old log is moved aside. Any other server is left as it is.
+            be stopped, and needs no join token. Its old Raft log is moved aside. Any other server is left as it is.
             """)
 
     @Option(name: .customLong("data-dir"), help: "The server's data directory.") var directory: String
-    @Flag(name: .customLong("force"), help: "Go on even if no server of the recovery answers.") var force: Bool = false
+    @Flag(name: .customLong("force"), help: "Continue even if no server of the recovered cluster responds.") var force:
+        Bool = false
     @Option(name: .customLong("format"), help: .init("pretty or json.", valueName: "form"))
     var format: OutputFormat = .pretty
 

@@ -74,7 +74,8 @@ enum SnapshotFile {
 }
 
 struct SnapshotSave: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "save", abstract: "Saves the state to a file")
+    static let configuration = CommandConfiguration(
+        commandName: "save", abstract: "Saves a snapshot of the state to a file")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(
         name: .customLong("append-filename"),

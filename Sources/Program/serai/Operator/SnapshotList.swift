@@ -58,12 +58,12 @@ struct SnapshotList: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "Lists the scheduled backups",
         discussion: """
-            Without an argument, asks the servers about their backups, also why the last one has failed. With a folder, a \
+            Without an argument, asks the servers about their backups, also why the last one has failed. With a directory, a \
             bucket or -config-dir, reads the store itself and needs no server. The newest backup comes last.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @OptionGroup(title: "S3") var store: BackupStoreOptions
-    @Argument(help: "A folder, or s3://BUCKET/FOLDER.") var place: String?
+    @Argument(help: "A directory, or s3://BUCKET/PREFIX.") var place: String?
 
     private struct Row: Encodable {
         var Path: String
@@ -150,7 +150,7 @@ struct SnapshotList: AsyncParsableCommand {
 /// Consul Enterprise has a program for scheduled backups. Here the servers make them.
 struct SnapshotAgent: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "agent", abstract: "Says how servers make backups on a schedule, into a folder or S3",
+        commandName: "agent", abstract: "Explains how to schedule backups to a directory or S3",
         discussion: Self.advice)
     @Argument(parsing: .allUnrecognized, help: .hidden) var ignored: [String] = []
 
