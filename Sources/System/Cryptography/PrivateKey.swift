@@ -1,11 +1,12 @@
 internal import COpenSSL
 import Units
 
-/// A private key on one of the NIST curves.
+/// A private key on one of the NIST curves, or an RSA key.
 public struct PrivateKey: Sendable {
-    public let curve: Curve
+    /// Nil for RSA.
+    public let curve: Curve?
     public let publicKey: PublicKey
-    /// The key as a big-endian number with the size of the curve: 32 bytes for P-256.
+    /// The key as a big-endian number with the size of the curve: 32 bytes for P-256. For RSA, all numbers in PKCS #1.
     public let number: SecretBytes
     private let handle: KeyHandle
 
@@ -18,6 +19,38 @@ public struct PrivateKey: Sendable {
         self.publicKey = try PublicKey(curve, point: point)
         self.curve = curve
         self.number = number
+    }
+
+    /// Reads `number` of a key whose public key is known.
+    public init(number: SecretBytes, of publicKey: PublicKey) throws(CryptographyError) {
+        if case .elliptic(let curve) = publicKey.kind {
+            try self.init(curve, number: number)
+        } else {
+            try self.init(pkcs1: number.bytes)
+        }
+    }
+
+    /// RFC 8017 §A.1.2, with two primes.
+    private init(pkcs1 bytes: [UInt8]) throws(CryptographyError) {
+        var reader: DERReader = try .init(sequence: bytes[...])
+        guard try reader.readSmallNumber() == 0 else { throw .malformed("a private key's version") }
+        let modulus: [UInt8] = try reader.readMagnitude()
+        self.publicKey = try PublicKey(modulus: modulus, exponent: reader.readMagnitude())
+        // Longer numbers would make a signature take minutes.
+        for _ in 0..<6 {
+            guard try reader.readMagnitude().count <= modulus.count else { throw .malformed("an RSA key") }
+        }
+        try reader.finish()
+        self.handle = try KeyHandle(
+            bytes.withUnsafeBufferPointer { buffer in
+                var start: UnsafePointer<UInt8>? = buffer.baseAddress
+                return d2i_PrivateKey(EVP_PKEY_RSA, nil, &start, buffer.count)
+            })
+        self.curve = nil
+        self.number = SecretBytes(bytes)
+        guard self.publicKey.verifies(try self.sign([0], .rsaWithSHA256), of: [0], .rsaWithSHA256) else {
+            throw .malformed("an RSA key whose numbers don't belong together")
+        }
     }
 
     /// Creates a random key.
@@ -44,10 +77,11 @@ public struct PrivateKey: Sendable {
 
     /// The key in PKCS #8 (RFC 5208), without the curve's name in the inner key.
     public var der: [UInt8] {
+        guard let curve else { return DER.sequence(DER.integer(0), PublicKey.rsa, DER.octets(self.number.bytes)) }
         let key = DER.sequence(
             DER.integer(1), DER.octets(self.number.bytes),
             DER.element(Tag.field(1, holdsElements: true), DER.bits(self.publicKey.keyBytes)))
-        return DER.sequence(DER.integer(0), self.curve.keyAlgorithm, DER.octets(key))
+        return DER.sequence(DER.integer(0), curve.keyAlgorithm, DER.octets(key))
     }
 
     /// The text has no line break at the end.
@@ -56,13 +90,14 @@ public struct PrivateKey: Sendable {
     private static let label = "PRIVATE KEY"
     private static let oldLabel = "EC PRIVATE KEY"
 
-    /// Reads an unencrypted key in PKCS #8 or SEC 1 format. The text must contain nothing else.
+    /// Reads an unencrypted key in PKCS #8, PKCS #1 or SEC 1 format. The text must contain nothing else.
     public init(pem text: String) throws(CryptographyError) { try self.init(PEM(text)) }
 
     public init(_ pem: PEM) throws(CryptographyError) {
         switch pem.label {
         case Self.label: try self.init(pkcs8: pem.bytes)
         case Self.oldLabel: try self.init(sec1: pem.bytes, nil)
+        case "RSA PRIVATE KEY": try self.init(pkcs1: pem.bytes)
         default: throw .malformed("not a private key")
         }
     }
@@ -74,6 +109,10 @@ public struct PrivateKey: Sendable {
         let key = try reader.read(Tag.octetString).content
         _ = try reader.readIfPresent(Tag.field(0, holdsElements: true))
         try reader.finish()
+        if algorithm == PublicKey.rsa {
+            try self.init(pkcs1: Array(key))
+            return
+        }
         guard let curve = Curve.allCases.first(where: { $0.keyAlgorithm == algorithm }) else {
             throw .malformed("a private key of an unknown kind")
         }

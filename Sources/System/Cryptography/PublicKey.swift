@@ -52,7 +52,7 @@ public struct PublicKey: Sendable, Equatable {
         try self.init(der: DER.sequence(Self.ed25519, DER.bits(bytes)))
     }
 
-    private static let rsa = DER.sequence(ObjectIdentifier(1, 2, 840, 113549, 1, 1, 1).der, DER.element(Tag.null, []))
+    static let rsa = DER.sequence(ObjectIdentifier(1, 2, 840, 113549, 1, 1, 1).der, DER.element(Tag.null, []))
     private static let ed25519 = DER.sequence(ObjectIdentifier(1, 3, 101, 112).der)
 
     private static func key(_ algorithm: [UInt8], _ key: [UInt8]) throws(CryptographyError) -> (Kind, KeyHandle) {

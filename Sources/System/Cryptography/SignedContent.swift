@@ -17,7 +17,7 @@ struct SignedContent: Sendable {
 
     /// - Parameter content: creates the content. It receives the algorithm in DER, because certificates also contain it.
     init(by key: PrivateKey, _ content: (_ algorithm: [UInt8]) -> [UInt8]) throws(CryptographyError) {
-        self.algorithm = SignatureAlgorithm.preferred(for: key.curve)
+        self.algorithm = key.curve.map(SignatureAlgorithm.preferred) ?? .rsaWithSHA256
         self.content = content(self.algorithm.der)
         self.signature = try key.sign(self.content, self.algorithm)
     }

@@ -41,10 +41,23 @@ import Testing
                 + bytes("4fe342e2fe1a7f9b8ee7eb4a7c0f9e16 2bce33576b315ececbb6406837bf51f5"))
     }
 
+    @Test func anRSAKeyIsReadInBothFormatsAndSigns() throws {
+        let pkcs8 = try Program.run("genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048")
+        let pkcs1 = try Program.run("pkey", "-traditional", "-in", "key", files: ["key": Array(pkcs8.utf8)])
+        let key = try PrivateKey(pem: pkcs1)
+        #expect(try key.der == PEM(pkcs8).bytes)
+        #expect(try PrivateKey(pem: pkcs8).publicKey == key.publicKey)
+        let stored = try PrivateKey(number: key.number, of: key.publicKey)
+        #expect(try CertificateRequest(subject: DistinguishedName([]), key: stored, extensions: []).isSigned)
+        var damaged = key.number.bytes
+        damaged[100] ^= 1
+        #expect(throws: CryptographyError.self) { try PrivateKey(number: SecretBytes(damaged), of: key.publicKey) }
+    }
+
     @Test func whatIsNoPrivateKeyIsRefused() throws {
         let key = PrivateKey.generate()
         let ed25519 = try Program.run("genpkey", "-algorithm", "ED25519")
-        let rsa = try Program.run("genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048")
+        let rsa = try Program.run("genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:1024")
         let locked = try Program.run(
             "pkcs8", "-topk8", "-in", "key", "-passout", "pass:x", files: ["key": Array(key.pem.utf8)])
         for text in ["", "x", key.pem + "\n" + key.pem, ed25519, rsa, locked] {
