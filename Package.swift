@@ -49,6 +49,8 @@ let arguments = product("ArgumentParser", "swift-argument-parser")
 let histogram = product("Histogram", "hdrhistogram-swift")
 let swiftSystem = product("SystemPackage", "swift-system")
 let deque = product("DequeModule", "swift-collections")
+/// Only other libraries import these. SwiftPM warns about a pinned package that no target names.
+let indirect = [product("Atomics", "swift-atomics"), product("RealModule", "swift-numerics")]
 
 let modules: [Module] = [
     // pure: no I/O, no clock, no random number
@@ -353,7 +355,7 @@ let modules: [Module] = [
         imports: [
             "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "Cryptography",
             "Certificates", "WebClient", "ConsulGossip", "ClusterAPI", "Authentication", "RestorePreview",
-            "HTTPAPI", "ConsulRecords", "ConsulImport", "Sockets",
+            "HTTPAPI", "ConsulRecords", "ConsulImport", "Sockets", "Diagnosis",
         ], products: [nioCore, nioPosix, nioSSL, logging], testImports: ["MessagePack"], testProducts: [protobuf]),
     Module(
         path: "FrontEnds/AllRoutes",
@@ -420,7 +422,7 @@ let modules: [Module] = [
         imports: [
             "Units", "JSON", "Processes", "Storage", "Certificates", "APIClient", "ConsulGossip", "ClusterAPI",
             "LocalAgent", "RestorePreview", "ConsulTakeover", "ConsulImport", "Migration", "AgentConfig", "Agent",
-            "Terminal", "Files", "APIModel", "Sockets",
+            "Terminal", "Files", "APIModel", "Sockets", "ConsulRecords",
         ], products: [arguments, nioPosix, logging, nioCore], tested: false, optimized: false),
     Module(
         path: "Program/serai",
@@ -482,7 +484,7 @@ let modules: [Module] = [
         products: [nioPosix, logging, arguments, nioCore], tested: false, optimized: false, kind: .executable),
     Module(
         path: "Benchmarks/load", imports: ["EnvoyProtocol", "WebClient", "GRPC"],
-        products: [nioCore, nioPosix, histogram, arguments, protobuf], tested: false, kind: .executable),
+        products: [nioCore, nioPosix, histogram, arguments, protobuf] + indirect, tested: false, kind: .executable),
 ]
 
 let wanted: Set<String>? = Context.environment["SERAI_MODULES"].map { text in
@@ -498,12 +500,14 @@ let wanted: Set<String>? = Context.environment["SERAI_MODULES"].map { text in
 // Only the named modules get their tests.
 let named = Context.environment["SERAI_MODULES"].map { Set($0.split(separator: ",").map(String.init)) }
 
-let settings: [SwiftSetting] = [
-    .swiftLanguageMode(.v6),
-    .treatAllWarnings(as: .error),
-    // A file sees only the members of modules that it imports itself.
-    .enableUpcomingFeature("MemberImportVisibility"),
-]
+// CI sets this. A deprecation in a newer compiler must not break a user's build.
+let strictness: [SwiftSetting] = Context.environment["SERAI_STRICT"] == "1" ? [.treatAllWarnings(as: .error)] : []
+
+let settings: [SwiftSetting] =
+    [.swiftLanguageMode(.v6)] + strictness + [
+        // A file sees only the members of modules that it imports itself.
+        .enableUpcomingFeature("MemberImportVisibility")
+    ]
 
 func settings(of module: Module) -> [SwiftSetting] {
     // `assert` stays off, as in every other module of a release build.
@@ -639,16 +643,18 @@ if Context.environment["SERAI_FUZZ"] != nil {
 let package = Package(
     name: "serai",
     dependencies: [
-        .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
-        .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
-        .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
-        .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
-        .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
-        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
+        .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
+        .package(url: "https://github.com/apple/swift-collections", exact: "1.6.0"),
+        .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
+        .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
+        .package(url: "https://github.com/apple/swift-nio-http2", exact: "1.46.0"),
+        .package(url: "https://github.com/apple/swift-nio-ssl", exact: "2.37.6"),
         // One of its default traits imports Foundation, which brings 34 MB of ICU's data into the program.
-        .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
-        .package(url: "https://github.com/apple/swift-system", from: "1.6.0"),
-        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
+        .package(url: "https://github.com/apple/swift-protobuf", exact: "1.39.0", traits: []),
+        .package(url: "https://github.com/apple/swift-system", exact: "1.8.1"),
+        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", exact: "0.2.0"),
+        .package(url: "https://github.com/apple/swift-atomics", exact: "1.3.0"),
+        .package(url: "https://github.com/apple/swift-numerics", exact: "1.1.1"),
     ],
     targets: targets
 )
