@@ -58,6 +58,8 @@ public final class ServerCallers: CallerDirectory {
     public let uses: AccessUses?
     /// The secret of the token that the leader creates first; "" if the configuration has none.
     private let firstSecret: Secret
+    /// Waits for a token that Consul has, and that a migration has not copied yet.
+    private let awaitCopy: @Sendable (_ secret: String) async -> Void
     private let now: @Sendable () -> Instant
     /// Nanoseconds since 1970.
     let clock: @Sendable () -> UInt64
@@ -71,8 +73,10 @@ public final class ServerCallers: CallerDirectory {
     public init(
         cluster: any ServerAPI, settings: AccessSettings, slots: AccessTokenSlots, uses: AccessUses? = nil,
         firstSecret: Secret = "", now: @escaping @Sendable () -> Instant = { SystemClock.now() },
-        clock: @escaping @Sendable () -> UInt64
+        clock: @escaping @Sendable () -> UInt64,
+        awaitCopy: @escaping @Sendable (_ secret: String) async -> Void = { _ in }
     ) {
+        self.awaitCopy = awaitCopy
         self.firstSecret = firstSecret
         self.cluster = cluster
         self.secrets = cluster.tokenSecrets
@@ -170,6 +174,8 @@ public final class ServerCallers: CallerDirectory {
         }
         let secret = self.used(token)
         if let caller = self.caller(secret, TokenMark(secret), in: view) { return caller }
+        await self.awaitCopy(secret)
+        if let caller = self.known(token) { return caller }
         if view.registry.documentIndex(AccessToken.kind) > 0 { throw .refused(.unknownToken) }
         if await self.isCreated(token), let caller = self.known(token) { return caller }
         throw .refused(.notBootstrapped)

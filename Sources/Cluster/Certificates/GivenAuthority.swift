@@ -22,7 +22,7 @@ struct GivenAuthority {
     }
 
     init(_ material: MeshAuthorityMaterial, trustDomain: String, now: UnixSeconds) throws(CertificatesError) {
-        let key = try Self.key(material.privateKey)
+        let key = try Self.key(material.privateKey, isOfRoot: material.intermediateCertificate.isEmpty)
         self.mark = MeshAuthorityState.Given(
             keyHash: key.map { Hex.encode(publicKeyHash($0.publicKey)) } ?? "",
             rootCertificate: material.rootCertificate, intermediateCertificate: material.intermediateCertificate)
@@ -60,15 +60,20 @@ struct GivenAuthority {
     }
 
     /// The private key in a PEM text. Tools may add other blocks, such as `EC PARAMETERS`.
-    private static func key(_ pem: String) throws(CertificatesError) -> PrivateKey? {
+    /// - Parameter isOfRoot: false for the key that signs leaves. Servers of all versions must be able to use that one.
+    private static func key(_ pem: String, isOfRoot: Bool) throws(CertificatesError) -> PrivateKey? {
         if pem.isEmpty { return nil }
         if pem == MeshAuthorityMaterial.hiddenKey {
             throw .invalidSetting("PrivateKey: '\(pem)' means the key that was given before, but none was given")
         }
         let documents = pem.utf8.count <= 64 * 1024 ? try? PEM.all(in: pem) : nil
         guard let document = documents?.first(where: { $0.label.hasSuffix("PRIVATE KEY") }),
-            let key = try? PrivateKey(document), key.curve == .p256
-        else { throw .invalidSetting("PrivateKey: not an unencrypted P-256 key in PEM") }
+            let key = try? PrivateKey(document), isOfRoot || key.curve == .p256
+        else {
+            throw .invalidSetting(
+                "PrivateKey: not an unencrypted P-256 key in PEM" + (isOfRoot ? ", nor one of P-384, P-521 or RSA" : "")
+            )
+        }
         return key
     }
 

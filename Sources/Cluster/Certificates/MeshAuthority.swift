@@ -98,7 +98,7 @@ public struct MeshAuthority: Sendable {
     private func open(_ certificate: String, _ sealedKey: Data) throws(CertificatesError) -> MeshSigningPair {
         let certificate = try MeshCertificate(pem: certificate)
         let bytes = try self.sealer.open([UInt8](sealedKey), context: Self.place(of: certificate))
-        guard let key = try? PrivateKey(.p256, number: SecretBytes(bytes)) else {
+        guard let key = try? PrivateKey(number: SecretBytes(bytes), of: certificate.certificate.publicKey) else {
             throw .malformedKey("the mesh CA's key can't be read")
         }
         return try MeshSigningPair(certificate, key)

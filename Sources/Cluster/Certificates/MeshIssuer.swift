@@ -25,9 +25,11 @@ public struct MeshIssuer: Sendable {
     /// the key is taken from the request. A request for another name is refused.
     ///
     /// - Parameter service: becomes the subject's common name, for human readers.
+    /// - Parameter listener: the names of an agent's listeners. The certificate is for them then, and for no service.
     /// - Throws: `.signingRefused`, whose text names the problem.
     public func sign(
-        csrDER: [UInt8], uri: String, service: String, dnsNames: [String] = [], now: UnixSeconds
+        csrDER: [UInt8], uri: String, service: String, dnsNames: [String] = [], listener: ServedNames? = nil,
+        now: UnixSeconds
     ) throws(CertificatesError) -> MeshSignedLeaf {
         guard csrDER.count <= Self.requestBytesMax else { throw .signingRefused("too large") }
         guard let request = try? CertificateRequest(der: csrDER) else {
@@ -41,8 +43,13 @@ public struct MeshIssuer: Sendable {
         try Self.checkNames(request, uri: uri, dnsNames: dnsNames)
         let expiry = self.signer.certificate.notAfter
         guard now < expiry else { throw .certificateExpired(notAfter: expiry, now: now) }
-        let leaf = try self.signer.leaf(
-            request.publicKey, uri: uri, service: service, dnsNames: dnsNames, life: self.leafLife, now: now)
+        let leaf: MeshCertificate =
+            if let listener {
+                try self.signer.listener(request.publicKey, uri: uri, names: listener, life: self.leafLife, now: now)
+            } else {
+                try self.signer.leaf(
+                    request.publicKey, uri: uri, service: service, dnsNames: dnsNames, life: self.leafLife, now: now)
+            }
         return MeshSignedLeaf(
             certificateChain: leaf.pem + self.path, serial: leaf.serial, notBefore: leaf.notBefore,
             notAfter: leaf.notAfter, life: leaf.notAfter.rawValue - now.rawValue, rootID: self.rootID)

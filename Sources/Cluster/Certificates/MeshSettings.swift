@@ -40,7 +40,7 @@ public struct MeshAuthoritySettings: Sendable, Equatable, Codable {
 
 /// Keys and certificates in PEM that an operator provides for the mesh's CA. The CA creates whatever is "".
 public struct MeshAuthorityMaterial: Sendable, Equatable {
-    /// A P-256 key. It belongs to the intermediate certificate if there is one, otherwise to the root.
+    /// The P-256 key of the intermediate certificate if there is one, otherwise the EC or RSA key of the root.
     public var privateKey: String
     /// Self-signed.
     public var rootCertificate: String

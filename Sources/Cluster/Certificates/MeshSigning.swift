@@ -90,6 +90,19 @@ struct MeshSigningPair: Sendable {
 
     // MARK: - Leaves
 
+    /// A certificate for the HTTPS and gRPC ports of an agent. No sidecar accepts it from a client.
+    func listener(
+        _ publicKey: PublicKey, uri: String, names: ServedNames, life: Int64, now: UnixSeconds
+    ) throws(CertificatesError) -> MeshCertificate {
+        let all: CertificateExtension = try rethrowing({ .malformedCertificate($0) }) {
+            try CertificateExtension.names([.uri(uri)] + names.alternativeNames)
+        }
+        return try self.issue(
+            publicKey, subject: Self.name("Serai agent", publicKey),
+            from: now.adding(seconds: -MeshAuthoritySettings.backdating), until: now.adding(seconds: life),
+            [.leaf, .usage(.digitalSignature), .extendedUsage([.serverAuthentication]), all])
+    }
+
     /// - Parameter uri: the service's identity; peers check only this name.
     func leaf(
         _ publicKey: PublicKey, uri: String, service: String, dnsNames: [String], life: Int64,

@@ -89,7 +89,9 @@ public struct GossipMember: Sendable {
         guard !former.hasMoved, case .map(let tags) = former.tags else { return }
         let mark: PackedValue.Entry = PackedValue.Entry(
             PackedValue(GossipState.movedTag), PackedValue(SeraiVersion.number))
-        self.own.meta = [255] + PackedValue.map(tags + [mark]).encoded
+        // A former server is a client agent now. Consul would add it to its Raft configuration again.
+        let role: PackedValue.Entry = .init(PackedValue("role"), PackedValue("node"))
+        self.own.meta = [255] + PackedValue.map(tags.map { $0.key == role.key ? role : $0 } + [mark]).encoded
     }
 
     public mutating func receive(_ message: [UInt8], from sender: GossipAddress) -> [Outgoing] {

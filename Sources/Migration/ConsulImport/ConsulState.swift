@@ -45,6 +45,11 @@ public struct ConsulState: Sendable {
                 throw DamagedState("its tokens, entries and the like have more than \(Self.mostRecordBytes) bytes")
             }
             self.records[kind, default: []].append(json)
+        // Consul Enterprise has a record for each namespace and partition, also for the default ones.
+        case nil where [65, 69].contains(record.type) && record.value["Name"].text == "default":
+            if try !record.json[field: "ACLs"].fields.values.allSatisfy(\.isEmpty) {
+                self.notes.leftOut.add("The policies and roles that all tokens of the default namespace get")
+            }
         case nil:
             let what: String = record.type < 64 ? "that this version does not know" : "of Consul Enterprise"
             self.notes.leftOut.add("Records \(what)", "type \(record.type)")

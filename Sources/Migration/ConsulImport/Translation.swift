@@ -45,6 +45,8 @@ public struct Translation: Sendable {
     public internal(set) var report: ImportReport
     /// True if the proxies of Consul and of Serai would refuse each other.
     public internal(set) var replacesAuthority: Bool = false
+    /// True if the root's key is not P-256. Older servers can't open it.
+    public internal(set) var hasLargeRootKey: Bool = false
 
     /// The kinds of documents that come from Consul, under the names that people read.
     public static let documentKinds: [(name: String, kinds: [String])] = [
@@ -64,6 +66,7 @@ public struct Translation: Sendable {
         self.translateAccessRecords()
         self.readConfigEntries()
         self.translateAuthority()
+        self.remarkOnProxies()
         let nodes: [ConsulNode] = Array(state.catalog.nodes.values)
         self.count(nodes: nodes.count, services: nodes.reduce(0) { $0 + $1.services.count })
     }
@@ -122,6 +125,25 @@ public struct Translation: Sendable {
                     behavior: record.text("Behavior") == "delete" ? .delete : .release,
                     ttl: min(GoDuration.parse(record.text("TTL")) ?? .zero, longest), ttlText: record.text("TTL"),
                     createIndex: record.number("CreateIndex"), modifyIndex: record.number("ModifyIndex")))
+        }
+    }
+
+    private mutating func remarkOnProxies() {
+        for (_, node) in self.state.catalog.nodes.sorted(by: { $0.key < $1.key }) {
+            for service in node.services.values.filter({ !$0.kind.isEmpty }).sorted(by: { $0.id < $1.id }) {
+                let name: String = "\(node.row.name)/\(service.id)"
+                let proxy: JSONValue = (try? JSONValue.parse(service.proxyJSON)) ?? .null
+                if service.kind == "mesh-gateway" {
+                    self.report.remarks.add("Mesh gateways, which get no configuration from Serai", name)
+                }
+                if proxy[field: "Upstreams"].elements.contains(where: { !$0.text("DestinationPeer").isEmpty }) {
+                    self.report.remarks.add("Proxies with an upstream in a peer, which Serai can't reach", name)
+                }
+                if proxy.text("MutualTLSMode") == "permissive" {
+                    self.report.remarks.add(
+                        "Proxies with permissive mTLS. With Serai they refuse plain connections", name)
+                }
+            }
         }
     }
 

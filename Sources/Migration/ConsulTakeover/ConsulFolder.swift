@@ -154,8 +154,11 @@ public struct ConsulFolder: Sendable {
         public var servers: [GossipAddress]
         /// The path of Consul's program.
         public var program: String
+        /// Serai's `advertise_addr` at the time of the move. The member's address follows a change of it.
+        public var advertised: String?
 
-        public init(member: GossipState, servers: [GossipAddress], program: String) {
+        public init(member: GossipState, servers: [GossipAddress], program: String, advertised: String? = nil) {
+            self.advertised = advertised
             (self.member, self.servers, self.program) = (member, servers, program)
         }
     }
@@ -176,12 +179,15 @@ public struct ConsulFolder: Sendable {
     }
 
     /// Tells Serai's agent how to join.
-    public func store(servers: [String], joinToken: String) throws(TakeoverFailure) {
+    /// - Parameter overrides: more settings that replace those of Consul's files.
+    public func store(servers: [String], joinToken: String, overrides: [String: JSONValue] = [:])
+        throws(TakeoverFailure)
+    {
         let tokenFile: String = "\(self.own)/agent.token"
         try Self.write(Array("\(joinToken)\n".utf8), to: tokenFile)
-        let settings: JSONValue = JSONValue([
-            "retry_join": .array(servers.map { .string($0) }), "join_token_file": .string(tokenFile),
-        ])
-        try Self.write(settings.encoded(escaping: .minimal) + [UInt8(ascii: "\n")], to: self.joinFile)
+        var settings: [String: JSONValue] = overrides
+        settings["retry_join"] = .array(servers.map { .string($0) })
+        settings["join_token_file"] = .string(tokenFile)
+        try Self.write(JSONValue(settings).encoded(escaping: .minimal) + [UInt8(ascii: "\n")], to: self.joinFile)
     }
 }

@@ -50,6 +50,14 @@ public struct MigrationNews: Sendable {
     public private(set) var phase: MigrationPhase?
     /// True if Serai's catalog has the agent's node. Tokens, intentions and the CA are copied before the catalog.
     public private(set) var hasNode: Bool = false
+    /// True while the catalog counts the node as one of Serai's.
+    public private(set) var hasLease: Bool = false
+    /// True once the tokens, the intentions and the CA are copied.
+    public private(set) var hasCopy: Bool = false
+    /// True if the copy became the owner because Consul was lost.
+    public private(set) var isConsulLost: Bool = false
+    /// False if Serai certainly sends no requests to a server of Consul with the agent's name.
+    public private(set) var isFollowed: Bool = true
 
     public init(from forwarder: any RequestForwarder) async throws {
         let answer: PeerHTTPResponse = try await forwarder.forward(
@@ -59,5 +67,9 @@ public struct MigrationNews: Sendable {
         guard answer.status == 200 else { throw ConsulFailure(answer.text) }
         let json: JSONValue = try answer.json
         (self.phase, self.hasNode) = (MigrationPhase(rawValue: json.text("Phase")), json.text("Node") == "known")
+        self.hasLease = json.text("Lease") == "yes"
+        self.hasCopy = json.text("Copy") == "made"
+        self.isConsulLost = json.text("Copy") == "promoted"
+        self.isFollowed = json.text("Followed") != "no"
     }
 }

@@ -232,6 +232,8 @@ public struct CatalogPlan: Sendable {
         for (key, service) in theirs?.services ?? [:] where !serviceIDs.contains(key) {
             pushes.append(Self.deregistration(node.name, "ServiceID", service.id, service.modifyIndex))
         }
+        // Consul keeps this service of a server that has become a client agent.
+        if theirs?.isServer == true { pushes.append(Self.deregistration(node.name, "ServiceID", "consul", 0)) }
         for (key, check) in theirs?.checks ?? [:] where !checkIDs.contains(key) {
             pushes.append(Self.deregistration(node.name, "CheckID", check.id, check.modifyIndex))
         }

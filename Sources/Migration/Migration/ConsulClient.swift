@@ -50,6 +50,8 @@ public struct ConsulFailure: Error, CustomStringConvertible {
     /// False if the request has certainly not reached Consul.
     var wasSent: Bool = true
     var status: Int = 0
+    /// False if there is a server, although it has sent no status.
+    var isSilence: Bool = true
 
     init(_ description: String, wasSent: Bool = true, status: Int = 0) {
         (self.description, self.wasSent, self.status) = (description, wasSent, status)
@@ -63,8 +65,9 @@ public final class ConsulClient: Sendable {
     private let urls: [WebURL]
     private let client: WebClient
     private let servers: Mutex<ConsulServers>
-    /// The requests under way that may be sent again, with the places of their servers.
-    private let repeatable: Mutex<[Task<Result<Reply, ConsulFailure>, Never>: Int]> = Mutex([:])
+    /// The requests under way, with the places of their servers.
+    private let pending: Mutex<[Task<Result<Reply, ConsulFailure>, Never>: (place: Int, isRepeatable: Bool)]> = .init(
+        [:])
 
     private typealias Reply = (head: PeerHTTPResponse, stream: BodyStream?)
 
@@ -131,7 +134,7 @@ public final class ConsulClient: Sendable {
         var untried: Set<Int> = Set(self.urls.indices)
         while let place = self.servers.withLock({ $0.order }).first(where: { untried.contains($0) }) {
             untried.remove(place)
-            if call.isRepeatable, self.urls.count > 1 {
+            if self.urls.count > 1 {
                 result = await self.watchedAttempt(call, at: place)
             } else {
                 result = await self.attempt(call, at: place)
@@ -153,8 +156,8 @@ public final class ConsulClient: Sendable {
     /// An attempt that `probe` can end.
     private func watchedAttempt(_ call: Call, at place: Int) async -> Result<Reply, ConsulFailure> {
         let task: Task<Result<Reply, ConsulFailure>, Never> = Task { await self.attempt(call, at: place) }
-        self.repeatable.withLock { $0[task] = place }
-        defer { self.repeatable.withLock { $0[task] = nil } }
+        self.pending.withLock { $0[task] = (place, call.isRepeatable) }
+        defer { self.pending.withLock { $0[task] = nil } }
         return await withTaskCancellationHandler(operation: { await task.value }, onCancel: { task.cancel() })
     }
 
@@ -166,7 +169,12 @@ public final class ConsulClient: Sendable {
         if !token.isEmpty { request.headers.add(name: "X-Consul-Token", value: token) }
         let response: WebResponse
         do { response = try await self.client.send(request) } catch {
-            return .failure(Self.failure(error, at: self.addresses[place]))
+            var failure: ConsulFailure = Self.failure(error, at: self.addresses[place])
+            switch error {
+            case WebError.insecure, WebError.broken: failure.isSilence = false
+            default: break
+            }
+            return .failure(failure)
         }
         if call.isStream, response.status.code == 200 {
             let pieces: Pieces = .init(response.body.makeAsyncIterator())
@@ -179,35 +187,59 @@ public final class ConsulClient: Sendable {
         }
     }
 
-    /// Nil if the server is silent or knows none. A server that is cut off from the others still answers.
+    /// Nil if the server is silent, and "" if it knows no leader. A server that is cut off from the others still answers.
     private func leader(at place: Int) async -> String? {
         let call: Call = .init(target: "/v1/status/leader", timeout: .seconds(2))
         guard case .success(let reply) = await self.attempt(call, at: place) else { return nil }
-        return reply.head.status == 200 && reply.head.text.contains(":") ? reply.head.text : nil
+        return reply.head.status == 200 && reply.head.text.contains(":") ? reply.head.text : ""
     }
 
     /// Asks the server that gets the requests. If it knows no leader, later ones go to the next server.
     func findsLeader() async -> Bool {
         let place: Int = self.servers.withLock { $0.order.first } ?? 0
-        if await self.leader(at: place) != nil { return true }
+        if await self.leader(at: place)?.isEmpty == false { return true }
         self.servers.withLock { $0.passOver(place) }
         return false
     }
 
-    /// Asks all servers. Reads and renewals that wait at a failed one go on at another.
+    /// Asks all servers. Reads and renewals that wait at a failed one go on at another. Writes at a silent one fail.
     /// - Returns: true if any knows a leader.
     func probe() async -> Bool {
-        let leaders: [Int: String] = await withTaskGroup(of: (Int, String?).self) { group in
+        let responses: [Int: String] = await withTaskGroup(of: (Int, String?).self) { group in
             for place in self.urls.indices { group.addTask { (place, await self.leader(at: place)) } }
             var found: [Int: String] = [:]
             for await (place, leader) in group { found[place] = leader }
             return found
         }
+        let leaders: [Int: String] = responses.filter { !$0.value.isEmpty }
         let left: Set<Int> = self.servers.withLock { $0.note(leaders: leaders) }
         if !left.isEmpty {
-            for (task, place) in self.repeatable.withLock({ $0 }) where left.contains(place) { task.cancel() }
+            for (task, call) in self.pending.withLock({ $0 })
+            where left.contains(call.place) && (call.isRepeatable || responses[call.place] == nil) { task.cancel() }
         }
         return !leaders.isEmpty
+    }
+
+    /// Asks all servers three times, over five seconds. Only silence counts as a loss.
+    /// - Returns: the address of one that runs.
+    func findRunningServer() async throws -> String? {
+        for round in 0..<3 {
+            if round > 0 { try await Task.sleep(for: .milliseconds(2500)) }
+            let found: String? = await withTaskGroup(of: String?.self) { group in
+                for place in self.urls.indices {
+                    group.addTask {
+                        let call: Call = .init(target: "/v1/status/leader", timeout: .seconds(2))
+                        if case .failure(let failure) = await self.attempt(call, at: place), failure.isSilence {
+                            return nil
+                        }
+                        return self.addresses[place]
+                    }
+                }
+                return await group.reduce(nil) { $0 ?? $1 }
+            }
+            if let found { return found }
+        }
+        return nil
     }
 
     private static func failure(_ error: any Error, at address: String) -> ConsulFailure {

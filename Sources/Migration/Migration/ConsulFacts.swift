@@ -45,6 +45,8 @@ public struct ConsulFacts: Sendable {
     public private(set) var datacenter: String = ""
     public private(set) var settings: ConsulSettings = .init()
     public private(set) var members: [ByteKey: ConsulMember] = [:]
+    /// The node names of the servers that were asked.
+    private(set) var servers: [String] = []
     /// The nodes that a migration has registered in Consul.
     private(set) var nodesOfSerai: [String] = []
     /// A migration can't begin with these.
@@ -94,6 +96,7 @@ public struct ConsulFacts: Sendable {
             self.obstacles.append("\(address) is in another datacenter than \(self.datacenter)")
         }
         (self.version, self.datacenter) = (config.text("Version"), config.text("Datacenter"))
+        self.servers.append(config.text("NodeName"))
         self.settings.add(own, hasAccessControl: hasAccessControl)
         // A secondary does not list a primary that it has not reached.
         self.otherDatacenters.insert(details.text("PrimaryDatacenter"))
@@ -129,7 +132,7 @@ extension Translation {
         return "A sidecar would lose its EnvoyExtensions when its machine moves. Remove them from: \(listing(names))"
     }
 
-    /// The programs that use a server of Consul as their agent. Servers don't move, so these stop the finish.
+    /// The programs that use a server of Consul as their agent. They stop the finish until that machine has moved.
     public var usersOfServers: [String] {
         let nodes: [ByteKey: ConsulNode] = self.state.catalog.nodes
         let services: [String] = nodes.values.filter(\.isServer).flatMap { node in
@@ -140,12 +143,12 @@ extension Translation {
         var found: [String] = []
         if !services.isEmpty {
             found.append(
-                "Services are registered with Consul's servers: \(listing(services)). Register them with an agent of Serai instead"
+                "Services are registered with Consul's servers: \(listing(services)). Move these machines, too, with interim servers"
             )
         }
         if !sessions.isEmpty {
             found.append(
-                "Clients of Consul's servers hold sessions: \(listing(sessions)). Give these clients the address of an agent of Serai"
+                "Clients of Consul's servers hold sessions: \(listing(sessions)). Move these machines, too, with interim servers"
             )
         }
         return found
@@ -159,6 +162,6 @@ extension Translation {
         guard self.replacesAuthority, hasProxies else { return nil }
         return
             "Serai can't sign with the key of Consul's CA, so proxies of both sides would refuse each other. Change to the "
-            + "provider consul with an EC key of 256 bits first: consul connect ca set-config"
+            + "provider consul first: consul connect ca set-config"
     }
 }

@@ -1,4 +1,4 @@
-/// What is known of Consul's servers, by their places in the list of addresses. It decides where requests go.
+/// The state of Consul's servers, by their places in the list of addresses. It decides where requests go.
 public struct ConsulServers: Sendable {
     /// Requests stay with one server while it works, so that stale reads don't go back in time.
     public private(set) var order: [Int]
@@ -9,7 +9,7 @@ public struct ConsulServers: Sendable {
 
     public mutating func passOver(_ place: Int) { self.order = self.order.filter { $0 != place } + [place] }
 
-    /// - Parameter leaders: the answers to one probe of all servers. One that is silent or knows no leader is missing.
+    /// - Parameter leaders: the answers to one probe of all servers. A server that is silent or knows no leader is missing.
     /// - Returns: the servers at which requests may wait in vain, while another attempt would succeed.
     public mutating func note(leaders: [Int: String]) -> Set<Int> {
         if leaders.isEmpty { return [] }

@@ -1,9 +1,9 @@
 import ConsulRecords
 import JSON
 
-/// The settings of a server of Consul that change what a client may do or gets. A client agent needs no such list, because
-/// Serai reads its files.
-public struct ConsulSettings: Sendable {
+/// The settings of a server of Consul that change what a client may do or gets. Serai reads the files of a client agent
+/// itself, and `AgentChanges` names the differences.
+public struct ConsulSettings: Sendable, Equatable, Codable {
     private enum Need: Sendable {
         /// Access would be wider with another value, so that stops the start and the finish.
         case same
@@ -37,6 +37,7 @@ public struct ConsulSettings: Sendable {
         Row("acl.enable_key_list_policy", "ACLEnableKeyListPolicy", need: .same),
         Row("http_config.block_endpoints", "HTTPBlockEndpoints", need: .same),
         Row("http_config.allow_write_http_from", "AllowWriteHTTPFrom", need: .anyValue),
+        Row("auto_encrypt.allow_tls", "AutoEncryptAllowTLS", "AutoConfig.Authorization.Enabled"),
         Row("acl.down_policy", "ACLDownPolicy", "ACLResolverSettings.ACLDownPolicy", usual: ["\"extend-cache\""]),
         Row("acl.token_ttl", "ACLTokenTTL", "ACLResolverSettings.ACLTokenTTL", usual: ["\"30s\""]),
         Row("limits.kv_max_value_size", "KVMaxValueSize", usual: ["524288"]),
@@ -114,7 +115,7 @@ public struct ConsulSettings: Sendable {
         return "{ \(pairs.joined(separator: ", ")) }"
     }
 
-    /// What Serai's servers need, such as `acl.enabled = true`.
+    /// The lines that Serai's servers need, such as `acl.enabled = true`.
     public var lines: [String] {
         Self.table.compactMap { row -> String? in
             if case .remark = row.need { return nil }

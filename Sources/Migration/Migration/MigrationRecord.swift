@@ -9,6 +9,10 @@ struct MigrationRecord: Sendable, Equatable, Codable {
     var phase: MigrationPhase = .following
     /// The HTTP APIs of Consul's servers.
     var addresses: [String] = []
+    /// The node names of these servers. Nil if an older version has begun the migration.
+    var servers: [String]?
+    /// Their settings at the last start, for a finish without them.
+    var settings: ConsulSettings?
     /// `ConsulAccess`, sealed. "" after the end.
     var sealedAccess: String = ""
     /// Serai's indexes are above this, and Consul's are not. 0 before the first copy.
@@ -25,7 +29,8 @@ struct MigrationRecord: Sendable, Equatable, Codable {
     var modifyIndex: UInt64 = 0
 
     private enum CodingKeys: String, CodingKey {
-        case phase, addresses, sealedAccess, indexFloor, consulIndex, mayGoBack, finish, attempts, outcome
+        case phase, addresses, servers, settings, sealedAccess, indexFloor, consulIndex, mayGoBack, finish, attempts,
+            outcome
     }
 
     static let kind: String = "migration"

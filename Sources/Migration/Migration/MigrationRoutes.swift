@@ -25,6 +25,7 @@ public struct MigrationRoutes: Sendable {
             Route(.get, "/v1/operator/migration", self.status, of: .operator, needs: .single(.read, .operator)),
             Route(.put, "/v1/operator/migration", self.start, of: .operator, needs: .single(.write, .acl)),
             Route(.put, "/v1/operator/migration/finish", self.finish, of: .operator, needs: .single(.write, .acl)),
+            Route(.put, "/v1/operator/migration/token", self.replaceToken, of: .operator, needs: .free),
             Route(.get, MigrationPath.phase, self.phase, of: .status, needs: .free, audit: .internalCall),
             self.forServers(MigrationPath.copy) { migration, _, _ in
                 await migration.state.withLock { $0.mirror }?.catchUp(within: .seconds(4))
@@ -41,7 +42,7 @@ public struct MigrationRoutes: Sendable {
         ]
     }
 
-    private var server: ServerMigration {
+    var server: ServerMigration {
         get throws(APIError) {
             guard let migration else { throw APIError(ClusterError.notAServer) }
             return migration
@@ -64,13 +65,13 @@ public struct MigrationRoutes: Sendable {
             .put, path, handler, of: .status, needs: .agents, answeredBy: .thisNodeAlsoForAgents, audit: .internalCall)
     }
 
-    private static func answer(_ value: some Encodable) -> APIResponse {
+    static func answer(_ value: some Encodable) -> APIResponse {
         let encoder: JSONEncoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         return APIResponse(content: .json, body: ByteBuffer(bytes: (try? encoder.encode(value)) ?? Data()))
     }
 
-    private static func body<Body: Decodable>(_ request: APIRequest) throws(APIError) -> Body {
+    static func body<Body: Decodable>(_ request: APIRequest) throws(APIError) -> Body {
         guard let body = try? JSONDecoder().decode(Body.self, from: Data(request.body.readableBytesView)) else {
             throw APIError(400, "Request decode failed: use the command serai migrate of the servers' version")
         }
@@ -84,7 +85,13 @@ public struct MigrationRoutes: Sendable {
         let record: MigrationRecord? = MigrationRecord(in: registry)
         let node: Node? = request.origin.flatMap { registry.node(named: $0).value }
         let isReachable: Bool = self.migration?.state.withLock { $0.isReachable } ?? true
+        let isFollowed: Bool =
+            record?.servers?.contains { $0.asciiLowercased == request.origin?.asciiLowercased } ?? true
         return Self.answer([
+            "Lease": node.flatMap { registry.check(Registry.agentCheckID, onNode: $0.name) } == nil ? "no" : "yes",
+            "Followed": isFollowed ? "yes" : "no",
+            "Copy": record?.outcome?.copyAgeMilliseconds != nil
+                ? "promoted" : CopyStamp.found(in: registry) == nil ? "none" : "made",
             "Phase": record?.phase.rawValue ?? "none", "Finish": record?.finish == nil ? "none" : "asked",
             "Node": node == nil ? "unknown" : "known", "Consul": isReachable ? "reachable" : "away",
         ])
@@ -100,45 +107,7 @@ public struct MigrationRoutes: Sendable {
         return Self.answer(try await self.server.status(isFresh: isFresh))
     }
 
-    private func finish(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        if request.query.has("cancel") { return try await self.cancelFinish(api, request) }
-        let wish: FinishRequest = try Self.body(request)
-        guard (100...600_000).contains(wish.pauseMilliseconds), wish.watchMilliseconds <= 3_600_000 else {
-            throw APIError(400, "the pause must be from 100ms to 10m, and the watch at most 1h")
-        }
-        guard let record = MigrationRecord(in: try await api.view(.default).registry) else {
-            throw APIError(409, "there is no migration: begin one with serai migrate start")
-        }
-        // Whoever asks while one is under way waits for that one.
-        guard record.phase == .following, record.finish == nil else { return Self.answer(record.finish ?? wish) }
-        // From now on Serai's settings decide. Either side may have got others since the start.
-        var settings: ConsulSettings = .init()
-        do {
-            let client: ConsulClient = try self.server.client(for: record)
-            let hasAccessControl: Bool = try await client.demandAllRights()
-            settings.add(try await client.json("/v1/agent/self"), hasAccessControl: hasAccessControl)
-        } catch {
-            throw APIError(409, "\(error). Consul stays the owner")
-        }
-        let lacking: [String] = try await self.lacking(settings, api)
-        guard lacking.isEmpty else { throw APIError(409, lacking.joined(separator: "\n")) }
-        var next: MigrationRecord = record
-        (next.finish, next.outcome, next.attempts) = (wish, nil, 0)
-        try await Self.store(next, over: record.modifyIndex, api, request)
-        return Self.answer(wish)
-    }
-
-    /// Does nothing if the finish with this id is over.
-    private func cancelFinish(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        if let record = MigrationRecord(in: try await api.view(.default).registry), let finish = record.finish,
-            UInt32(request.query["cancel"]) == finish.id
-        {
-            try await Self.store(record.refusing(["The finish was cancelled"]), over: record.modifyIndex, api, request)
-        }
-        return .empty
-    }
-
-    private static func store(_ record: MigrationRecord, over index: UInt64, _ api: HTTPAPI, _ request: APIRequest)
+    static func store(_ record: MigrationRecord, over index: UInt64, _ api: HTTPAPI, _ request: APIRequest)
         async throws(APIError)
     {
         let isWritten: Bool = try await api.write(request, needs: nil) { documents throws(ClusterError) in
@@ -164,7 +133,7 @@ public struct MigrationRoutes: Sendable {
             throw APIError(400, "on Serai's server \(api.cluster.identity.nodeName): \(error)")
         }
         var obstacles: [String] = facts.obstacles
-        obstacles += try await self.lacking(facts.settings, api)
+        obstacles += try await self.lacking(facts.settings, api, needsAll: false)
         if record.modifyIndex == 0 {
             obstacles += Self.obstaclesToFirstStart(facts, registry)
         } else {
@@ -172,10 +141,26 @@ public struct MigrationRoutes: Sendable {
         }
         guard obstacles.isEmpty else { throw APIError(409, obstacles.joined(separator: "\n")) }
         record.addresses = wish.addresses
+        record.servers = facts.servers
+        record.settings = facts.settings
         do { record.sealedAccess = try wish.access.sealed(try api.server.tokenSecrets) } catch {
             throw APIError(500, "\(error)")
         }
         try await Self.store(record, over: MigrationRecord.found(in: registry).value?.modifyIndex ?? 0, api, request)
+        return .empty
+    }
+
+    /// Replaces a token that Consul refuses. The copy stands still then, so Serai can't know a new one. Consul vouches for it
+    /// instead, at the addresses and with the TLS settings of the record.
+    private func replaceToken(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let given: ConsulAccess = try Self.body(request)
+        let server: ServerMigration = try self.server
+        guard var record = MigrationRecord(in: try await api.view(.default).registry), record.phase == .following,
+            let access = await server.access(replacingRefusedTokenBy: given.token, in: record)
+        else { throw APIError(403, "only a management token of Consul can replace a token that Consul refuses") }
+        do { record.sealedAccess = try access.sealed(server.cluster.tokenSecrets) } catch { throw APIError(error) }
+        record.mayGoBack = true
+        try await Self.store(record, over: record.modifyIndex, api, request)
         return .empty
     }
 
@@ -190,11 +175,12 @@ public struct MigrationRoutes: Sendable {
         return own
     }
 
-    /// Each server decides about access by its own settings. One that is down, or of an older version, does not tell them.
-    private func lacking(_ wanted: ConsulSettings, _ api: HTTPAPI) async throws(APIError) -> [String] {
+    /// Each server decides about access by its own settings.
+    /// - Parameter needsAll: true if a server that does not tell them is an obstacle.
+    func lacking(_ wanted: ConsulSettings, _ api: HTTPAPI, needsAll: Bool = true) async throws(APIError) -> [String] {
         var all: [String: [String: String]] = [api.cluster.identity.nodeName: Self.settings(of: api)]
         let others: [OtherServer] = try await self.server.cluster.askOthers(
-            MigrationPath.request("PUT", MigrationPath.active, "?settings"), timeout: .seconds(2))
+            MigrationPath.request("PUT", MigrationPath.active, "?settings"), timeout: .seconds(5))
         for other in others {
             all[other.name] = other.answer.flatMap { try? JSONDecoder().decode([String: String].self, from: $0.body) }
         }
@@ -203,7 +189,11 @@ public struct MigrationRoutes: Sendable {
             let lines: [String] = ConsulSettings.file(of: wanted.lacking(in: own))
             if !lines.isEmpty { servers[lines.joined(separator: ", "), default: []].append(name) }
         }
-        return servers.map { "Serai's servers need Consul's settings, on \(listing($0.value)): \($0.key)" }.sorted()
+        let silent: [String] = others.map(\.name).filter { needsAll && all[$0] == nil }
+        let unknown: String =
+            "The settings of these servers of Serai can't be checked: \(listing(silent)). Start, upgrade or remove them"
+        return (silent.isEmpty ? [] : [unknown])
+            + servers.map { "Serai's servers need Consul's settings, on \(listing($0.value)): \($0.key)" }.sorted()
     }
 
     private static func obstaclesToFirstStart(_ facts: ConsulFacts, _ registry: Registry) -> [String] {
@@ -249,6 +239,7 @@ extension ServerMigration {
             status.comparisons = record.outcome?.comparisons ?? []
             return status
         }
+        status.recordsAgeMilliseconds = self.cluster.currentView?.reading { CopyStamp.found(in: $0)?.ageMilliseconds }
         do { _ = try self.client(for: record) } catch { status.troubles = ["\(error). Run serai migrate start again"] }
         guard let mirror else { return status }
         let base: MigrationStatus = status

@@ -43,8 +43,11 @@ public struct FinishOutcome: Sendable, Equatable, Codable {
     public var obstacles: [String] = []
     public var pauseMilliseconds: UInt64 = 0
     public var comparisons: [Comparison] = []
+    /// The age of the copy that became the owner. Nil unless Consul was lost.
+    public var copyAgeMilliseconds: UInt64?
 
     private enum CodingKeys: String, CodingKey {
+        case copyAgeMilliseconds = "CopyAgeMilliseconds"
         case id = "ID"
         case obstacles = "Obstacles"
         case pauseMilliseconds = "PauseMilliseconds"
@@ -97,7 +100,7 @@ public struct MigrationStatus: Sendable, Codable {
     public var phase: MigrationPhase?
     public var addresses: [String] = []
     public var machines: [Machine] = []
-    /// How long ago the catalog and the other records were known to be Consul's. Nil before the leader's first copy.
+    /// How long ago the catalog and the other records were known to be Consul's. Nil if that is unknown.
     public var catalogAgeMilliseconds: UInt64?
     public var recordsAgeMilliseconds: UInt64?
     public var comparisons: [Comparison] = []

@@ -99,6 +99,11 @@ extension Mirror {
                     uniqueKeysWithValues: plan.contested.map { ($0, contestedSince[$0] ?? now) })
                 if !isFresh { contestedSince = [:] }
                 self.state.withLock { $0.plan = plan }
+                // The machine may just have moved again. Its agent would lose its node.
+                if !returned.isEmpty {
+                    let latest: [ByteKey: ConsulMember]? = await self.readMembers()
+                    if returned.contains(where: { latest?[$0] != members[$0] }) { throw Outdated() }
+                }
                 try await self.write(plan, record)
                 // With an old picture of Consul's catalog, a push would repeat itself.
                 if state.troubles["follow Consul's catalog"] != nil { continue }

@@ -1,6 +1,8 @@
+import AccessPolicy
 import Certificates
 import ClusterAPI
 import ConsulImport
+import ConsulRecords
 import JSON
 import Logging
 import MeshPolicy
@@ -22,7 +24,6 @@ final class Mirror: Sendable {
         var copiedAt: Instant?
         var comparisons: [Comparison] = []
         var report: ImportReport?
-        var consulIndex: UInt64 = 0
 
         var catalog: ConsulCatalog?
         var members: [ByteKey: ConsulMember]?
@@ -158,8 +159,16 @@ final class Mirror: Sendable {
         var record: MigrationRecord = try await self.newest().record
         guard record.phase == .following else { throw Outdated() }
         if record.indexFloor == 0 { try await self.demandAllServers() }
+        let time: UInt64 = SystemClock.wallTime()
         let translation: Translation = try await self.translation(&record)
-        let comparisons: [Comparison] = try await self.write(record) { _ in translation.mirrored }
+        let comparisons: [Comparison] = try await self.write(
+            record, CopyStamp(time: time, consulIndex: translation.state.index)
+        ) { _ in translation.mirrored }
+        if record.mayGoBack == true {
+            var next: MigrationRecord = record
+            (next.mayGoBack, next.consulIndex) = (nil, translation.state.index)
+            guard try await record.replace(by: next, in: self.cluster) != nil else { throw Outdated() }
+        }
         let known: [ImportReport.Note] = self.state.withLock { $0.report?.leftOut } ?? []
         for note in translation.report.leftOut where !known.contains(note) {
             self.logger.warning(
@@ -169,7 +178,7 @@ final class Mirror: Sendable {
         self.note("share the mesh's CA", translation.meshObstacle.map { ConsulFailure($0) })
         self.state.withLock { state in
             (state.copied, state.copiedAt, state.comparisons) = (wanted, began, comparisons)
-            (state.report, state.consulIndex) = (translation.report, translation.state.index)
+            state.report = translation.report
         }
         return translation
     }
@@ -196,7 +205,7 @@ final class Mirror: Sendable {
             let total: Int = bytes.add(count, ordering: .relaxed).newValue
             if total > 1 << 20 { self.state.withLock { $0.activity = "reading Consul's backup: \(total >> 20) MiB" } }
         }
-        try await self.demandSameCluster(state, &record)
+        try await self.demandSameCluster(state, record)
         // Consul may go on for a while without a copy.
         if state.index + 10_000_000 >= record.indexFloor {
             var raised: MigrationRecord = record
@@ -210,34 +219,47 @@ final class Mirror: Sendable {
             present: try await self.newest().registry, sealer: self.sealer,
             datacenter: self.cluster.identity.datacenter,
             now: SystemClock.wallTime())
-        return try await NIOThreadPool.singleton.runIfActive { Translation(state, for: target) }
+        let translation: Translation = try await NIOThreadPool.singleton.runIfActive { Translation(state, for: target) }
+        if translation.hasLargeRootKey {
+            try await DocumentStore(self.cluster).prepareServers(for: Registry.followingChecksLevel)
+        }
+        return translation
     }
 
     /// The copy may be all that is left of a lost Consul. So an empty or foreign one must not replace it.
-    private func demandSameCluster(_ state: ConsulState, _ record: inout MigrationRecord) async throws {
-        let known: UInt64 = max(record.consulIndex, self.state.withLock { $0.consulIndex })
+    private func demandSameCluster(_ state: ConsulState, _ record: MigrationRecord) async throws {
+        let present: Registry = try await self.newest().registry
+        let known: UInt64 = CopyStamp.found(in: present)?.consulIndex ?? record.consulIndex
         if state.index < known {
             guard record.mayGoBack == true else {
                 throw ConsulFailure(
                     "Consul's index has gone back to \(state.index): another cluster answers at its address. If you have "
                         + "restored a backup there, run serai migrate start again")
             }
-            let present: Registry = try await self.newest().registry
-            let isRelated: Bool = try await NIOThreadPool.singleton.runIfActive {
-                present.kvCount == 0 || !Self.births(in: present).isDisjoint(with: Self.births(in: state.keys))
-            }
+            let isRelated: Bool = try await NIOThreadPool.singleton.runIfActive { Self.isRelated(state, to: present) }
             guard isRelated else {
                 throw ConsulFailure(
-                    "Consul's index has gone back to \(state.index), and it has none of the copy's keys. Restore its backup there"
+                    "Consul's index has gone back to \(state.index), and it has none of the copy's keys or tokens. Restore its backup there"
                 )
             }
         }
-        guard record.mayGoBack == true else { return }
-        var next: MigrationRecord = record
-        (next.mayGoBack, next.consulIndex) = (nil, state.index)
-        guard let stored = try await record.replace(by: next, in: self.cluster) else { throw Outdated() }
-        record = stored
-        self.state.withLock { $0.consulIndex = state.index }
+    }
+
+    /// True if both have a key, a token or the mesh's trust domain in common, or if the copy has nothing to lose.
+    private static func isRelated(_ state: ConsulState, to present: Registry) -> Bool {
+        let tokens: Set<String> = Set(present.documents(AccessToken.kind).value.map(\.name)).subtracting([
+            ReservedID.anonymous
+        ])
+        let entries: [Document] = ConfigEntry.Kind.allCases.flatMap { present.documents($0.rawValue).value }
+        if present.kvCount == 0, tokens.isEmpty, entries.isEmpty { return true }
+        let domain: String? = present.document(MeshAuthorityState.kind, MeshAuthorityState.name).value.flatMap {
+            try? MeshAuthorityState(json: $0.body).trustDomain
+        }
+        return !self.births(in: present).isDisjoint(with: self.births(in: state.keys))
+            || state.records[.token, default: []].contains { tokens.contains($0.text("AccessorID")) }
+            || state.records[.authorityConfig, default: []].contains {
+                MeshAuthority.trustDomain(ofCluster: $0.text("ClusterID")) == domain
+            }
     }
 
     /// The keys with the indexes of their creation. A restore keeps both.
@@ -252,12 +274,12 @@ final class Mirror: Sendable {
     /// Writes the difference, and compares both sides afterwards.
     /// - Parameter rows: makes the wanted rows from the present state.
     func write(
-        _ record: MigrationRecord, rows: @escaping @Sendable (Registry) -> Registry
+        _ record: MigrationRecord, _ stamp: CopyStamp, rows: @escaping @Sendable (Registry) -> Registry
     ) async throws -> [Comparison] {
         let present: Registry = try await self.newest().registry
         let (wanted, copies): (Registry, [LogCopy]) = try await NIOThreadPool.singleton.runIfActive {
             let wanted: Registry = rows(present)
-            return (wanted, RowCopy(from: present, to: wanted).copies)
+            return (wanted, stamp.added(to: RowCopy(from: present, to: wanted).copies, over: present))
         }
         for (place, copy) in copies.enumerated() {
             if copies.count > 8 {
@@ -282,25 +304,32 @@ final class Mirror: Sendable {
         return result
     }
 
+    /// Each text begins with "can't".
+    var troubles: [String] {
+        let state: State = self.state.withLock { $0 }
+        var found: [String] = state.troubles.map { "can't \($0.key): \($0.value)" }.sorted()
+        if found.isEmpty, let age = state.catalogAt.map({ SystemClock.now().since($0) }), age > .seconds(30) {
+            found = ["can't follow Consul's catalog: the copy is \(age.rawValue / 1_000_000_000) s old"]
+        }
+        let lost: [String] = (state.members ?? [:]).values.filter { member in
+            member.hasMoved && !member.isAlive
+                && state.plan?.serai.check(Registry.agentCheckID, onNode: member.name)?.status == .passing
+        }.map(\.name)
+        if !lost.isEmpty {
+            found.append(
+                "can't keep \(listing(lost)) in Consul's gossip, so sessions fail there. The agent's log says why")
+        }
+        return found
+    }
+
     func describe(in status: inout MigrationStatus) {
         let (state, now): (State, Instant) = (self.state.withLock { $0 }, SystemClock.now())
         status.catalogAgeMilliseconds = state.catalogAt.map { now.since($0).rawValue / 1_000_000 }
-        status.recordsAgeMilliseconds = state.copiedAt.map { now.since($0).rawValue / 1_000_000 }
+        if let time = state.copiedAt { status.recordsAgeMilliseconds = now.since(time).rawValue / 1_000_000 }
         status.comparisons = state.comparisons + (state.plan?.comparisons(of: [.consul, .serai, .undecided]) ?? [])
         (status.report, status.activity) = (state.report, state.activity)
-        status.troubles = state.troubles.map { "can't \($0.key): \($0.value)" }.sorted()
-        if status.troubles.isEmpty, let age = status.catalogAgeMilliseconds, age > 30_000 {
-            status.troubles = ["can't follow Consul's catalog: the copy is \(age / 1000) s old"]
-        }
+        status.troubles = self.troubles
         guard let plan = state.plan else { return }
-        let lost: [String] = (state.members ?? [:]).values.filter { member in
-            member.hasMoved && !member.isAlive
-                && plan.serai.check(Registry.agentCheckID, onNode: member.name)?.status == .passing
-        }.map(\.name)
-        if !lost.isEmpty {
-            status.troubles.append(
-                "can't keep \(listing(lost)) in Consul's gossip, so sessions fail there. The agent's log says why")
-        }
         for (key, owner) in plan.owners.sorted(by: { $0.key < $1.key }) {
             if owner == .serai, let node = plan.serai.node(named: key.description).value {
                 status.machines.append(

@@ -29,7 +29,7 @@ struct RowCopy {
         for session in wanted.allSessions().value where present.session(session.id).value != session {
             self.add(bytes: 256) { try? $0.load(.session(session)) }
         }
-        for kind in Set(Translation.documentKinds.flatMap(\.kinds) + Self.addedKinds).sorted() {
+        for kind in Set(Translation.documentKinds.flatMap(\.kinds) + Self.addedKinds + [SessionTerms.kind]).sorted() {
             self.copyDocuments(kind, from: present, to: wanted)
         }
         for entry in present.allKeys where wanted.modifyIndex(ofKey: entry.key) == nil {
@@ -38,6 +38,31 @@ struct RowCopy {
         for entry in wanted.allKeys where present.kvEntry(entry.key).value != entry {
             self.add(bytes: entry.key.count + entry.value.count) { try? $0.load(.kv(entry)) }
         }
+        self.endBatch()
+    }
+
+    /// Makes the copy the owner, without Consul. Its sessions can end again, and those with a failed check do so now.
+    /// - Parameter finished: the record that says so. It is in the last entry.
+    init(promoting present: Registry, with finished: MigrationRecord) {
+        let sessions: [Session] = present.allSessions().value.map { SessionTerms.restored($0, in: present) }
+        for session in sessions { self.add(bytes: 256) { try? $0.load(.session(session)) } }
+        self.endBatch()
+        var last: LogCopy = .init()
+        var ending: LogCommand = .init()
+        ending.sessionDestroy.ids = sessions.filter { session in
+            (session.nodeChecks + session.serviceChecks).contains { id in
+                let gossip: HealthCheck? =
+                    id == Registry.agentCheckID ? present.check(CatalogPlan.gossipCheck, onNode: session.node) : nil
+                return (present.check(id, onNode: session.node) ?? gossip)?.status ?? .critical == .critical
+            }
+        }.map(\.id)
+        last.commands = (ending.sessionDestroy.ids.isEmpty ? [] : [ending]) + [DocumentStore.putting(finished.document)]
+        self.copies.append(last)
+    }
+
+    /// Removes the `SessionTerms` after a promotion.
+    init(cleaning present: Registry) {
+        self.copyDocuments(SessionTerms.kind, from: present, to: Registry())
         self.endBatch()
     }
 
@@ -93,9 +118,11 @@ extension Document {
 extension Translation {
     /// The rows for the mirror. Only Consul may end a session, so there it has no timer and no checks.
     var mirrored: Registry {
-        self.rows(withSessions: {
+        var rows: Registry = self.rows(withSessions: {
             ($0.ttl, $0.lockDelay, $0.nodeChecks, $0.serviceChecks, $0.behavior) = (.zero, .zero, [], [], .release)
         })
+        for session in self.sessions { rows.load(SessionTerms.document(of: session)) }
+        return rows
     }
 
     /// The rows for the moment at which Serai takes over.

@@ -32,6 +32,7 @@ public final class ServerMigration: Sendable {
     /// True until the state shows that there is no migration. So a server that has just started can't take a write by mistake.
     let isActive: Atomic<Bool> = Atomic(true)
     let requests: Atomic<Int> = Atomic(0)
+    let lookups: Atomic<Int> = .init(0)
     private let sealer: Sealer
     private let leads: @Sendable () -> Bool
 

@@ -58,18 +58,28 @@ struct AgentProcess: Sendable {
 
     var isSerai: Bool { self.program.split(separator: "/").last?.hasPrefix("serai") == true }
 
-    /// What Serai makes of its arguments. It changes this process's folder to that of the agent.
-    func configuration() throws -> AgentConfiguration {
+    /// Reads its arguments as Serai would. This changes the working directory to that of the agent.
+    func configuration(asConsul: Bool = false) throws -> AgentConfiguration {
         guard chdir("\(self.folder)/cwd") == 0 else { throw CommandFailure("its working directory can't be entered") }
-        return try AgentConfiguration.examine(arguments: self.arguments)
+        return try AgentConfiguration.examine(arguments: self.arguments, asConsul: asConsul)
+    }
+
+    /// The values of `-config-dir` and `-config-file`.
+    var configurationPaths: [String] {
+        let words: [String] = self.arguments.flatMap { $0.split(separator: "=", maxSplits: 1).map(String.init) }
+        return zip(words, words.dropFirst()).filter { $0.0.hasSuffix("-config-dir") || $0.0.hasSuffix("-config-file") }
+            .map(\.1)
     }
 
     /// Runs `body` with the agent's user and group. So new files are the agent's, and no link in its folders leads root astray.
     func asOwner<Value>(_ body: () async throws -> Value) async throws -> Value {
         let (user, group): (uid_t, gid_t) = (geteuid(), getegid())
         if user == self.user { return try await body() }
-        guard setegid(self.group) == 0, seteuid(self.user) == 0 else { throw CommandFailure("Error! Run this as root") }
-        defer { _ = (seteuid(user), setegid(group)) }
+        let groups: [gid_t] = self.status["Groups"]?.compactMap { gid_t($0) } ?? []
+        guard setgroups(groups.count, groups) == 0, setegid(self.group) == 0, seteuid(self.user) == 0 else {
+            throw CommandFailure("Error! Run this as root")
+        }
+        defer { _ = (seteuid(user), setegid(group), setgroups(0, nil)) }
         return try await body()
     }
 

@@ -8,7 +8,7 @@ import RestorePreview
 import Synchronization
 import Terminal
 
-/// What a migration from a Consul would meet.
+/// The result of examining a Consul for a migration.
 struct Findings: Encodable {
     var version: String
     var servers: Int
@@ -47,7 +47,9 @@ struct Findings: Encodable {
                 (self.obstacles, self.report) = (translation.meshObstacle.map { [$0] } ?? [], translation.report)
                 if let obstacle = translation.dataplaneObstacle { refusals.append(obstacle) }
                 if let obstacle = translation.extensionObstacle { refusals.append(obstacle) }
-                forFinish = translation.usersOfServers.map { "\($0), before the finish. Or move with a backup" }
+                forFinish = translation.usersOfServers.map {
+                    "\($0): see \"Servers that also run services\" in the manual"
+                }
             }
             var remarks: [String] = facts.remarks
             if step == .laterStart { remarks += refusals } else { self.obstacles += refusals }
@@ -77,7 +79,8 @@ struct MigrateCheck: AsyncParsableCommand {
             """)
     @OptionGroup(title: "Consul") var consul: ConsulOptions
     @OptionGroup(title: "HTTP API") var api: APIOptions
-    @Argument(help: "The configuration of one of Consul's client agents: files and folders.") var paths: [String] = []
+    @Argument(help: "The configuration of one of Consul's client agents: files and directories.") var paths: [String] =
+        []
 
     func run() async throws {
         var findings: Findings = try await Findings(
@@ -89,15 +92,9 @@ struct MigrateCheck: AsyncParsableCommand {
                 if case .invalid("data_dir", _, _) = problem, found.dataDirectory.isEmpty { continue }
                 findings.obstacles.append(problem.description)
             }
-            if found.ports.grpc != nil, found.ports.https != nil {
-                findings.report.remarks.add(
-                    "Consul before 1.14 has TLS on ports.grpc beside ports.https. Serai has none there")
-            }
             for warning in found.warnings { findings.report.remarks.add(warning) }
-            if found.warnings.contains(where: { $0.contains("auto_encrypt") || $0.contains("auto_config") }) {
-                findings.report.remarks.add(
-                    "Without a cert_file, clients of a moved agent's HTTPS port and of grpc_tls must trust Serai's ca.pem"
-                )
+            for loss in AgentChanges(found, isRunning: false).losses {
+                findings.report.remarks.add("\(loss). The move needs -accept-tls-change")
             }
             if !found.warnings.isEmpty {
                 findings.report.remarks.add(

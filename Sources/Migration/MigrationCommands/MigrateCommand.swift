@@ -9,8 +9,12 @@ import Units
 public struct MigrateCommand: AsyncParsableCommand {
     public static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "migrate", abstract: "Moves from a running Consul to Serai, one machine at a time",
-        discussion: "The order is: check, start, node on each machine, finish. Until finish, Consul owns the data.",
-        subcommands: [MigrateCheck.self, MigrateFinish.self, MigrateNode.self, MigrateStart.self, MigrateStatus.self])
+        discussion:
+            "The order is: check, start, node on each machine, finish, service on each machine. Until finish, Consul owns the data.",
+        subcommands: [
+            MigrateCheck.self, MigrateFinish.self, MigrateNode.self, MigrateService.self, MigrateStart.self,
+            MigrateStatus.self,
+        ])
 
     public init() {}
 }
@@ -80,9 +84,11 @@ extension APIClient {
         return try self.accepted(reply, failing: "Error asking for the migration").decoded(MigrationStatus.self)
     }
 
-    func putMigration(_ path: String, _ body: some Encodable, failing: String) async throws -> AgentReply {
+    func putMigration(_ path: String, _ body: some Encodable, query: [(String, String?)] = [], failing: String)
+        async throws -> AgentReply
+    {
         let reply: AgentReply = try await self.respond(
-            .PUT, Self.migration + path, query: [], body: try JSONText.body(body), timeout: .seconds(60))
+            .PUT, Self.migration + path, query: query, body: try JSONText.body(body), timeout: .seconds(60))
         return try self.accepted(reply, failing: failing)
     }
 

@@ -27,6 +27,10 @@ struct MigrateFinish: AsyncParsableCommand {
     var pause: String = "2s"
     @Flag(name: .customLong("leave-out"), help: "Finish although some of Consul's records are left out.") var leavesOut:
         Bool = false
+    @Flag(
+        name: .customLong("consul-is-lost"),
+        help: "Make Serai's copy the owner without Consul. Writes after the last copy are lost.")
+    var isConsulLost: Bool = false
 
     func run() async throws {
         let wish: FinishRequest = FinishRequest(
@@ -39,11 +43,17 @@ struct MigrateFinish: AsyncParsableCommand {
             isInterrupted.store(true, ordering: .relaxed)
             signal(SIGINT, SIG_DFL)
         }
+        if self.isConsulLost {
+            // The server gives up when the connection closes.
+            signal(SIGINT, SIG_DFL)
+            Output.error("Making sure that Consul's servers stay silent.")
+        }
         let asked: FinishRequest = try await client.putMigration(
-            "/finish", wish, failing: "Error finishing the migration"
+            "/finish", wish, query: self.isConsulLost ? [("consul-is-lost", nil)] : [],
+            failing: "Error finishing the migration"
         )
         .decoded(FinishRequest.self)
-        Output.error("Serai's leader is finishing the migration. Ctrl-C cancels that.")
+        if !self.isConsulLost { Output.error("Serai's leader is finishing the migration. Ctrl-C cancels that.") }
         let outcome: FinishOutcome = try await self.outcome(of: asked, client)
         if self.api.format == .json { Output.line(try JSONText.of(outcome)) }
         guard outcome.obstacles.isEmpty else {
@@ -52,6 +62,12 @@ struct MigrateFinish: AsyncParsableCommand {
                     separator: "\n"))
         }
         if self.api.format == .json { return }
+        if let age = outcome.copyAgeMilliseconds {
+            return Output.line(
+                MigrateStatus.promotion(age: age) + " Never start Consul's servers again.\n"
+                    + "Run \(Invocation.programName) migrate node on the machines that have not moved. They count as healthy until then."
+            )
+        }
         Output.line(MigrateStatus.table(outcome.comparisons))
         Output.line(
             "\nSerai owns all data. Writes waited \(outcome.pauseMilliseconds) ms. Switch off Consul's servers now.")

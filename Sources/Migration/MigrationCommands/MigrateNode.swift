@@ -28,7 +28,8 @@ struct MigrateNode: AsyncParsableCommand {
         discussion: """
             Run it as root. Serai gets the arguments, the configuration and the user of Consul's agent, and its services, checks \
             and sessions go on. The command tries everything before it stops Consul, and starts Consul again if Serai does not \
-            answer. Without -retry-join and -join-token-file, it takes both from /etc/serai.d.
+            respond. Without -retry-join and -join-token-file, it takes both from /etc/serai.d. A server of Consul becomes a \
+            client agent; that needs a management token, and other servers in its place.
             """)
     @Flag(name: .customLong("back"), help: "Put Consul's agent in the place of Serai's again.") var goesBack: Bool =
         false
@@ -43,12 +44,12 @@ struct MigrateNode: AsyncParsableCommand {
     @Flag(
         name: .customLong("force"),
         help:
-            "Move although the HTTP port must close for a moment. Go back although the servers of Serai or Consul don't answer, or Consul's folder is read-only."
+            "Move although the HTTP port must close for a moment. Go back although the servers of Serai or Consul don't respond, or Consul's directory is read-only."
     )
     var isForced: Bool = false
     @Flag(
         name: .customLong("accept-tls-change"),
-        help: "Move although a port loses its TLS, or gets a certificate of another CA.")
+        help: "Move although a port gets a certificate of another CA, or loses a limit on its clients.")
     var acceptsTLSChange: Bool = false
     @Option(
         name: .customLong("registrations"),
@@ -59,34 +60,19 @@ struct MigrateNode: AsyncParsableCommand {
     enum Side: String, CaseIterable, ExpressibleByArgument { case serai, consul }
 
     private static let ownSettings: String = "/etc/serai.d"
-    private static let phasePath: String = "/v1/internal/migration/phase"
-
-    /// The agent that runs now.
-    private struct Machine {
-        let agent: AgentProcess
-        var configuration: AgentConfiguration
-        let folder: ConsulFolder
-        let client: APIClient
-        /// The options of `client`.
-        let api: APIOptions
-
-        var authorityFile: String { "\(self.folder.own)/ca.pem" }
-        var httpPorts: [Int] { [self.configuration.ports.http, self.configuration.ports.https].compactMap { $0 } }
-    }
 
     func run() async throws {
         // Relative paths must be read before the folder changes.
         let join: (servers: [String], token: String)? = self.goesBack ? nil : try self.join()
-        var api: APIOptions = self.api
-        api.makePathsAbsolute()
-        var machine: Machine = try self.machine(api)
+        let token: String? = try? self.api.client().token
+        var machine: AgentMachine = try .init(self.api)
         let name: String = machine.configuration.nodeName
         guard machine.agent.isSerai == self.goesBack else {
             return try self.say("\(name) runs \(self.goesBack ? "Consul" : "Serai") already.", name, away: 0)
         }
         // A closed terminal must not leave the machine without an agent.
         for number in [SIGHUP, SIGPIPE] { signal(number, SIG_IGN) }
-        if let join { try await self.prepare(&machine, join) }
+        let peer: ConsulPeer? = if let join { try await self.prepare(&machine, join, token: token) } else { nil }
         guard try await !self.isFinished(machine) else {
             throw CommandFailure("Error! \(name) can't go back: the migration is finished or being finished.")
         }
@@ -97,7 +83,7 @@ struct MigrateNode: AsyncParsableCommand {
         if self.goesBack, !self.isForced,
             let folder = try await machine.agent.asOwner({ machine.folder.readOnlyFolder })
         {
-            throw Self.unchanged(
+            throw unchanged(
                 "\(folder) can't be written, so Consul would lack the new registrations. Mend that, or add -force")
         }
         guard try await machine.agent.canRun(move.program) else {
@@ -105,10 +91,13 @@ struct MigrateNode: AsyncParsableCommand {
         }
         if self.goesBack { try Self.validate(machine.agent, with: move.program) }
         var supervisor: any Supervisor =
-            if let unit = SystemdUnit(of: machine.agent) { unit } else {
+            if let unit = try SystemdUnit(of: machine.agent) {
+                try SystemdSupervisor(unit, running: machine.agent)
+            } else {
                 try await PlainProcess(machine.agent, fallback: "\(machine.folder.own)/agent.log")
             }
         for number in [SIGINT, SIGTERM] { signal(number, SIG_IGN) }
+        try await peer?.leave()
         let own: String = AgentProcess.link("/proc/self/exe") ?? "serai"
         let (new, old): (String, String) = self.goesBack ? (move.program, machine.agent.program) : (own, move.program)
         do {
@@ -151,113 +140,124 @@ struct MigrateNode: AsyncParsableCommand {
         return (servers, token)
     }
 
-    /// With several agents on one machine, the address of the HTTP API says which one is meant.
-    private func machine(_ api: APIOptions) throws -> Machine {
-        let wanted: String = try api.client(sendsToken: false).base
-        var agents: [AgentProcess] = AgentProcess.all
-        let place = { (address: String) -> String? in
-            (try? Endpoint.base(of: address, secure: false))?.split(separator: "//").last.map(String.init)
-        }
-        if agents.count > 1 {
-            agents.removeAll { (try? $0.configuration())?.apiAddresses.contains { place($0) == place(wanted) } != true }
-        }
-        guard agents.count == 1 else {
-            throw CommandFailure(
-                "Error! No agent with the HTTP API \(wanted) runs on this machine. Run this as root, and name its address with -http-addr."
-            )
-        }
-        let configuration: AgentConfiguration
-        do { configuration = try agents[0].configuration() } catch {
-            throw Self.unchanged("Serai can't use the agent's configuration: \(error)")
-        }
-        guard !configuration.server else {
-            throw Self.unchanged("this is a server. Only client agents move; Consul's servers run until the finish")
-        }
-        guard let folder = ConsulFolder(around: configuration.dataDirectory) else {
-            throw Self.unchanged("\(configuration.dataDirectory) is not the data directory of a Consul agent")
-        }
-        var api: APIOptions = api
-        api.address =
-            configuration.apiAddresses.first { place($0) == place(wanted) } ?? configuration.apiAddresses.first
-        return Machine(
-            agent: agents[0], configuration: configuration, folder: folder, client: try api.client(sendsToken: false),
-            api: api)
-    }
-
-    private static func unchanged(_ why: String) -> CommandFailure {
-        CommandFailure("Error! The agent goes on as before, because \(why).")
-    }
-
     /// The files may have got settings that only Serai, or a later Consul, knows.
     private static func validate(_ agent: AgentProcess, with consul: String) throws {
-        let words: [String] = agent.arguments.flatMap { $0.split(separator: "=", maxSplits: 1).map(String.init) }
-        let paths: [String] = zip(words, words.dropFirst()).filter {
-            $0.0.hasSuffix("-config-dir") || $0.0.hasSuffix("-config-file")
-        }.map(\.1)
+        let paths: [String] = agent.configurationPaths
         if paths.isEmpty { return }
         let outcome = try Program(agent.running([consul, "validate"] + paths)).runBlocking(
             RunLimits(timeout: .seconds(30)))
         // Other complaints may be about settings that the flags give.
         if outcome.ending != .code(0), outcome.output.text.contains("invalid config key") {
-            throw self.unchanged("Consul would refuse the configuration: \(outcome.output.text.trimmed)")
+            throw unchanged("Consul would refuse the configuration: \(outcome.output.text.trimmed)")
         }
     }
 
     // MARK: - Before Consul is stopped
 
-    private func prepare(_ machine: inout Machine, _ join: (servers: [String], token: String)) async throws {
+    /// - Returns: the agent's place in Consul's Raft configuration, if it is a server.
+    private func prepare(_ machine: inout AgentMachine, _ join: (servers: [String], token: String), token: String?)
+        async throws -> ConsulPeer?
+    {
+        let consul: AgentConfiguration = machine.configuration
+        let changes: AgentChanges = .init(consul, isRunning: true)
         let (agent, folder): (AgentProcess, ConsulFolder) = (machine.agent, machine.folder)
-        try await agent.asOwner { try folder.store(servers: join.servers, joinToken: join.token) }
+        try await agent.asOwner {
+            try folder.store(servers: join.servers, joinToken: join.token, overrides: changes.overrides)
+        }
         let configuration: AgentConfiguration = try agent.configuration()
         machine.configuration = configuration
         if let problem = configuration.problems.first {
-            throw Self.unchanged("Serai can't use its configuration: \(problem)")
+            throw unchanged("Serai can't use its configuration: \(problem)")
+        }
+        do {
+            _ = try await machine.client.respond(.GET, "/v1/status/leader", query: [], body: nil, timeout: .seconds(15))
+        } catch {
+            throw unchanged("this command can't reach its API, and could not tell whether Serai works: \(error)")
         }
         try await self.demandStoredToken(machine)
         let (member, servers) = try await self.gossip(machine)
         let program: String = AgentProcess.link("/proc/self/exe") ?? "serai"
         guard try await agent.canRun(program) else {
-            throw Self.unchanged("its user can't run \(program): install Serai in /usr/bin or /usr/local/bin")
+            throw unchanged("its user can't run \(program): install Serai in /usr/bin or /usr/local/bin")
         }
         if !self.isForced, ListeningSockets(of: agent.id, ports: machine.httpPorts).isEmpty {
-            throw Self.unchanged(
+            throw unchanged(
                 "its HTTP port can't be passed on. That needs a TCP port, Linux 5.6 and the right to trace. With -force the "
                     + "port closes for a moment, so an active Vault steps down")
         }
-        let changes: [String] = configuration.tlsChanges(authority: machine.authorityFile)
-        try await agent.asOwner {
+        let trial: TrialJoin = try await agent.asOwner {
+            try await Self.tryToJoin(configuration, isServer: consul.server)
+        }
+        var peer: ConsulPeer?
+        if !trial.news.isConsulLost {
+            try Self.demandCopy(trial.news, isServer: consul.server)
+            guard !servers.isEmpty else { throw unchanged("Consul's gossip has no live server: see consul members") }
+            if consul.server {
+                peer = try await ConsulPeer(machine, token: token, replacements: consul.bootstrapExpect)
+            }
+        }
+        var losses: [String] = changes.losses
+        if let why = trial.certificateFailure {
+            losses.append(
+                "The HTTPS and gRPC ports get no certificate of the mesh's CA (\(why)), so clients must trust \(machine.authorityFile), too"
+            )
+        }
+        guard losses.isEmpty || self.acceptsTLSChange else {
+            throw unchanged(
+                "its protection would change. \(losses.joined(separator: ". ")). To move all the same, add -accept-tls-change"
+            )
+        }
+        for loss in losses { Output.error("Warning: \(loss).") }
+        machine.configuration = try await agent.asOwner {
             var unreadable: [String] = []
             let registrations: Registrations = try folder.registrations { unreadable.append($0) }
-            if let first = unreadable.first { throw Self.unchanged("Serai can't use a registration: \(first)") }
-            var logger: Logger = Logger(label: "migrate", factory: { StreamLogHandler.standardError(label: $0) })
-            logger.logLevel = .error
-            let news: MigrationNews
-            do {
-                news = try await migrationNews(askingAs: configuration, logger: logger)
-            } catch {
-                let why: String =
-                    "\(error)".contains("belongs to cluster")
-                    ? "it has moved to another cluster before. Delete \(folder.own), and nothing else"
-                    : "\(error)".replacing("No known Consul servers", with: "no server answers")
-                throw Self.unchanged("it can't join Serai at \(join.servers.joined(separator: ", ")): \(why)")
-            }
-            guard let phase = news.phase else {
-                throw Self.unchanged("Serai does not follow Consul yet: run serai migrate start")
-            }
-            guard phase != .finished else { throw Self.unchanged("the migration is finished") }
-            guard news.hasNode else {
-                throw Self.unchanged("Serai's copy of Consul lacks this machine so far: see serai migrate status")
-            }
-            // The join has brought the CA's file, which the operator needs now.
-            guard changes.isEmpty || self.acceptsTLSChange else {
-                throw Self.unchanged(
-                    "its TLS would change. \(changes.joined(separator: ". ")). To move all the same, add -accept-tls-change"
-                )
-            }
-            for change in changes { Output.error("Warning: \(change).") }
+            if let first = unreadable.first { throw unchanged("Serai can't use a registration: \(first)") }
             let side: Side = try self.side(in: folder, consuls: registrations)
-            try folder.store(ConsulFolder.Move(member: member, servers: servers, program: agent.program))
+            try folder.store(
+                ConsulFolder.Move(
+                    member: member, servers: servers.filter { $0 != member.address }, program: agent.program,
+                    advertised: configuration.advertiseAddress))
             if side == .consul { folder.forgetTakeover() }
+            guard trial.certificateFailure != nil else { return configuration }
+            try folder.store(
+                servers: join.servers, joinToken: join.token,
+                overrides: changes.overrides.filter { $0.key != "auto_encrypt" })
+            var plain: AgentConfiguration = configuration
+            plain.usesMeshCA = false
+            return plain
+        }
+        return peer
+    }
+
+    private static func tryToJoin(_ configuration: AgentConfiguration, isServer: Bool) async throws -> TrialJoin {
+        var logger: Logger = .init(label: "migrate", factory: { StreamLogHandler.standardError(label: $0) })
+        logger.logLevel = .error
+        do {
+            return try await TrialJoin(as: configuration, isServer: isServer, logger: logger)
+        } catch {
+            let why: String =
+                switch error as? TrialJoin.Failure {
+                case .otherCluster?:
+                    "it has moved to another cluster before. Delete \(configuration.dataDirectory), and nothing else"
+                case .noServers?: "no server answers"
+                case nil: "\(error)"
+                }
+            throw unchanged("it can't join Serai at \(configuration.retryJoin.joined(separator: ", ")): \(why)")
+        }
+    }
+
+    private static func demandCopy(_ news: MigrationNews, isServer: Bool) throws {
+        guard let phase = news.phase else {
+            throw unchanged("Serai does not follow Consul yet: run serai migrate start")
+        }
+        guard phase != .finished else { throw unchanged("the migration is finished") }
+        guard !isServer || !news.isFollowed else {
+            throw unchanged(
+                "this is a server to which Serai sends requests. Run serai migrate start with interim servers only: see "
+                    + "\"Servers that also run services\" in the manual")
+        }
+        guard isServer ? news.hasCopy : news.hasNode else {
+            throw unchanged("Serai's copy of Consul lacks this machine so far: see serai migrate status")
         }
     }
 
@@ -273,7 +273,7 @@ struct MigrateNode: AsyncParsableCommand {
         }
         let (serai, consul): (String, String) = (names(in: own, beside: consuls), names(in: consuls, beside: own))
         if serai.isEmpty, consul.isEmpty { return .consul }
-        throw Self.unchanged(
+        throw unchanged(
             "Serai has run here before, and the registrations differ. Serai's: \(serai.isEmpty ? "none" : serai). Consul's: "
                 + "\(consul.isEmpty ? "none" : consul). Choose with -registrations=serai or -registrations=consul")
     }
@@ -286,7 +286,7 @@ struct MigrateNode: AsyncParsableCommand {
     }
 
     /// A default token that was set over the API ends with Consul's process, unless it is stored. DNS would turn empty.
-    private func demandStoredToken(_ machine: Machine) async throws {
+    private func demandStoredToken(_ machine: AgentMachine) async throws {
         let reply: AgentReply? = try? await machine.client.respond(
             .GET, "/v1/acl/token/self", query: [], body: nil, timeout: .seconds(10))
         guard let reply, reply.status == 200,
@@ -296,13 +296,13 @@ struct MigrateNode: AsyncParsableCommand {
             machine.configuration.keepsTokens
             ? try await machine.agent.asOwner { try machine.folder.tokens()[.standard] } : nil
         if ["anonymous", stored, machine.configuration.accessTokens.standard].contains(Secret(secret)) { return }
-        throw Self.unchanged(
+        throw unchanged(
             "its default token is only in its memory. Write it into acl.tokens of its configuration, and also each other "
                 + "token of consul acl set-agent-token")
     }
 
     /// Asks the agent over its gossip port. That also shows that Serai has the right key.
-    private func gossip(_ machine: Machine) async throws -> (member: GossipState, servers: [GossipAddress]) {
+    private func gossip(_ machine: AgentMachine) async throws -> (member: GossipState, servers: [GossipAddress]) {
         let configuration: AgentConfiguration = machine.configuration
         let bound: [UInt8]? = IPAddress(configuration.bindAddress)?.bytes
         let host: [UInt8] =
@@ -316,31 +316,31 @@ struct MigrateNode: AsyncParsableCommand {
             members = try await GossipStandIn.members(
                 at: address, wire: wire, group: MultiThreadedEventLoopGroup.singleton)
         } catch {
-            throw Self.unchanged("Serai can't take part in its gossip: \(error)")
+            throw unchanged("Serai can't take part in its gossip: \(error)")
         }
         let servers: [GossipAddress] = members.filter(\.isServer).map(\.address)
-        guard let member = members.first(where: { $0.name == configuration.nodeName }), !servers.isEmpty else {
-            throw Self.unchanged(
-                "Consul's gossip lacks \(configuration.nodeName) or a living server: see consul members")
+        guard let member = members.first(where: { $0.name == configuration.nodeName }) else {
+            throw unchanged(
+                "Consul's gossip lacks \(configuration.nodeName): see consul members")
         }
         return (member, servers)
     }
 
     /// The way back must be open without Serai's servers, too. But a machine that is cut off may have missed the finish.
-    private func isFinished(_ machine: Machine) async throws -> Bool {
+    private func isFinished(_ machine: AgentMachine) async throws -> Bool {
         guard self.goesBack else { return false }
         let reply: AgentReply? = try? await machine.client.respond(
-            .GET, Self.phasePath, query: [], body: nil, timeout: .seconds(10))
+            .GET, AgentMachine.phasePath, query: [], body: nil, timeout: .seconds(10))
         guard let reply, reply.status == 200 else {
             if self.isForced { return false }
-            throw Self.unchanged(
+            throw unchanged(
                 "no server of Serai says whether the migration is finished. After the finish, writes to Consul are lost. "
                     + "If you are sure that it is not finished, add -force")
         }
         let answer: [String: String] = try reply.decoded([String: String].self)
         if answer["Phase"] != MigrationPhase.following.rawValue || answer["Finish"] == "asked" { return true }
         if answer["Consul"] == "away", !self.isForced {
-            throw Self.unchanged(
+            throw unchanged(
                 "Consul's servers are away or have no leader, so its agent could not answer. If this machine reaches them, add -force"
             )
         }
@@ -350,7 +350,7 @@ struct MigrateNode: AsyncParsableCommand {
     // MARK: - The exchange
 
     /// - Returns: for how many milliseconds no agent has answered.
-    private func swap(_ machine: Machine, _ supervisor: inout any Supervisor, to program: String, isSerai: Bool)
+    private func swap(_ machine: AgentMachine, _ supervisor: inout any Supervisor, to program: String, isSerai: Bool)
         async throws -> Int64
     {
         // Consul can't take sockets over.
@@ -371,15 +371,9 @@ struct MigrateNode: AsyncParsableCommand {
         return try outcome.get()
     }
 
-    private func start(_ program: String, _ machine: Machine, _ supervisor: inout any Supervisor, isSerai: Bool)
+    private func start(_ program: String, _ machine: AgentMachine, _ supervisor: inout any Supervisor, isSerai: Bool)
         async throws -> Int64
     {
-        var client: APIClient = machine.client
-        if isSerai, machine.client.base.hasPrefix("https:"), machine.configuration.https?.identity == nil {
-            var api: APIOptions = machine.api
-            api.caFile = machine.authorityFile
-            client = try api.client(sendsToken: false)
-        }
         var stopped: ContinuousClock.Instant = .now
         try await supervisor.replace(by: program, isSerai: isSerai) {
             stopped = .now
@@ -391,35 +385,12 @@ struct MigrateNode: AsyncParsableCommand {
                 Output.error("Warning: Consul does not get what was registered with Serai: \(error)")
             }
         }
-        var last: String = ""
-        // The time that the supervisor has needed says nothing about the agent.
-        let started: ContinuousClock.Instant = .now
-        var seenRunning: ContinuousClock.Instant = started
-        while started.duration(to: .now) < .seconds(isSerai ? 15 : 30) {
-            // This may start a process, which takes time from the agent.
-            if seenRunning.duration(to: .now) > .milliseconds(250) {
-                guard supervisor.isRunning else { break }
-                seenRunning = .now
-            }
-            do {
-                let path: String = isSerai ? Self.phasePath : "/v1/status/leader"
-                let reply: AgentReply = try await client.respond(
-                    .GET, path, query: [], body: nil, timeout: .seconds(2))
-                if reply.status == 200, reply.text.contains(":") {
-                    return Int64(stopped.duration(to: .now) / .milliseconds(1))
-                }
-                last = "\(reply.status) \(reply.text.prefix(200))"
-            } catch {
-                last = "\(error)".split(separator: "\n").first.map(String.init) ?? ""
-            }
-            try await Task.sleep(for: .milliseconds(10))
-        }
-        throw CommandFailure(
-            "Error! \(program) \(supervisor.isRunning ? "does not answer: \(Output.harmless(last))" : "has ended").")
+        try await machine.waitForResponse(of: program, isSerai: isSerai) { supervisor.isRunning }
+        return Int64(stopped.duration(to: .now) / .milliseconds(1))
     }
 
     /// Writes what has changed under Serai into Consul's files.
-    private static func giveBack(_ machine: Machine) throws {
+    private static func giveBack(_ machine: AgentMachine) throws {
         let folder: ConsulFolder = machine.folder
         // Serai may have ended before it took anything over.
         guard !folder.needsTakeover else { return }

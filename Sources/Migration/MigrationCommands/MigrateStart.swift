@@ -1,6 +1,7 @@
 import APIClient
 import ArgumentParser
 import Migration
+import NIOCore
 import Terminal
 import Units
 
@@ -17,12 +18,23 @@ struct MigrateStart: AsyncParsableCommand {
     func run() async throws {
         let client: APIClient = try self.api.client()
         let request: StartRequest = try self.consul.request(token: client.token)
-        let isRunning: Bool = (try? await client.migrationStatus())?.phase != nil
+        var anonymous: APIClient = client
+        anonymous.token = "anonymous"
+        let phase: AgentReply = try await anonymous.respond(
+            .GET, AgentMachine.phasePath, query: [], body: nil, timeout: .seconds(20))
+        // The start itself reports any other status.
+        let isRunning: Bool = try phase.status == 200 && phase.decoded([String: String].self)["Phase"] != "none"
         let findings: Findings = try await Findings(request, for: isRunning ? .laterStart : .firstStart)
         if self.api.format == .pretty || !findings.obstacles.isEmpty {
             Output.error(findings.lines.joined(separator: "\n") + "\n")
         }
         guard findings.obstacles.isEmpty else { throw CommandFailure("Error! The migration has not begun.") }
+        // Serai knows no new token while Consul refuses the old one. If that is not the cause, the start names it.
+        if isRunning, (try? await client.migrationStatus()) == nil,
+            (try? await anonymous.putMigration("/token", request.access, failing: "")) != nil
+        {
+            _ = try await self.firstCopy(client, consulToken: request.access.token.exposed)
+        }
         _ = try await client.putMigration("", request, failing: "Error starting the migration")
         let status: MigrationStatus = try await self.firstCopy(client, consulToken: request.access.token.exposed)
         Output.line(

@@ -26,12 +26,13 @@ struct MigrateStatus: AsyncParsableCommand {
         guard let phase = status.phase else {
             return ["There is no migration. \(Invocation.programName) migrate start begins one."]
         }
+        if let age = status.outcome?.copyAgeMilliseconds { return [self.promotion(age: age)] }
         if phase == .finished {
             return ["Serai owns all data. At the finish, both sides had:", "", self.table(status.comparisons)]
         }
         let age = { (milliseconds: UInt64?) -> String in
             milliseconds.map { $0 < 10_000 ? "\($0 / 1000).\($0 % 1000 / 100) s" : TimeText.span(seconds: $0 / 1000) }
-                ?? "no copy yet"
+                ?? "unknown"
         }
         let agents: [MigrationStatus.Machine] = status.machines.filter { !$0.isServer }
         var head: [[String]] = [
@@ -62,6 +63,10 @@ struct MigrateStatus: AsyncParsableCommand {
             + (status.comparisons.isEmpty ? [] : ["", self.table(status.comparisons)])
             + ImportText.section("This is left out:", (status.report?.leftOut ?? []).map(ImportText.text))
             + ImportText.section("The migration", status.troubles)
+    }
+
+    static func promotion(age milliseconds: UInt64) -> String {
+        "Serai owns all data. Its copy of Consul was \(TimeText.span(seconds: milliseconds / 1000)) old at the finish."
     }
 
     static func table(_ comparisons: [Comparison]) -> String {

@@ -72,21 +72,27 @@ public final class ServerTLS: Sendable {
         var context: NIOSSLContext
         /// The node's certificate in `context`. Nil when there is none, or when the settings specify another one.
         var ofNode: [UInt8]?
+        /// The serial number of the mesh's certificate in `context`.
+        var ofMesh: String?
     }
 
     private let current: Mutex<State>
     private let node: @Sendable () -> NodeCredentials?
+    private let mesh: @Sendable () -> ListenerCertificate?
 
     /// Reads the files. This call blocks.
     /// - Parameter node: returns the node's credentials. They are used if the settings specify none. Until there are any,
     ///   every handshake is refused.
+    /// - Parameter mesh: returns a certificate that takes the place of the node's.
     public init(
-        _ settings: TLSListenerSettings, node: @escaping @Sendable () -> NodeCredentials? = { nil }
+        _ settings: TLSListenerSettings, node: @escaping @Sendable () -> NodeCredentials? = { nil },
+        mesh: @escaping @Sendable () -> ListenerCertificate? = { nil }
     ) throws(ServerTLSError) {
         let configuration = try Self.configuration(settings)
         let context = try Self.context(configuration, settings)
         self.current = Mutex(State(settings: settings, configuration: configuration, context: context))
         self.node = node
+        self.mesh = mesh
     }
 
     /// Replaces the settings with those of another object, which was created from the current content of the files.
@@ -97,9 +103,14 @@ public final class ServerTLS: Sendable {
 
     /// Adds the first handlers of a connection.
     public func addHandlers(to channel: any Channel) throws {
-        let node = self.node
         let (context, timeout) = try self.current.withLock { state in
-            if state.settings.identity == nil, let credentials = node() { try Self.use(credentials, in: &state) }
+            if state.settings.identity == nil {
+                if let certificate = self.mesh() {
+                    try Self.use(certificate, in: &state)
+                } else if let credentials = self.node() {
+                    try Self.use(credentials, in: &state)
+                }
+            }
             return (state.context, state.settings.handshakeTimeout)
         }
         try channel.pipeline.syncOperations.addHandlers([
@@ -119,6 +130,17 @@ public final class ServerTLS: Sendable {
             try NIOSSLPrivateKey(bytes: Array(credentials.key.pem.utf8), format: .pem))
         state.context = try NIOSSLContext(configuration: state.configuration)
         state.ofNode = credentials.certificateDER
+    }
+
+    private static func use(_ certificate: ListenerCertificate, in state: inout State) throws {
+        if state.ofMesh == certificate.leaf.serial { return }
+        state.configuration.certificateChain = try NIOSSLCertificate.fromPEMBytes(
+            Array(certificate.leaf.certificateChain.utf8)
+        ).map { .certificate($0) }
+        state.configuration.privateKey = .privateKey(
+            try NIOSSLPrivateKey(bytes: Array(certificate.key.exposed.utf8), format: .pem))
+        state.context = try NIOSSLContext(configuration: state.configuration)
+        state.ofMesh = certificate.leaf.serial
     }
 
     private static func configuration(_ settings: TLSListenerSettings) throws(ServerTLSError) -> TLSConfiguration {

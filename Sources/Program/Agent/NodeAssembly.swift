@@ -21,7 +21,7 @@ struct NodeAssembly: Sendable {
         let succession: ConsulSuccession = try ConsulSuccession(node)
         // This may replace the stored tokens, so it comes before they are read.
         let hasTakenOver: Bool = try await succession.takeOver(into: store)
-        let access: AgentAccess = try AgentAccess(node)
+        let access: AgentAccess = try AgentAccess(node, migration: succession.migration)
         let callers: any CallerDirectory = access.callers
         let control: ProcessControl = ProcessControl(node, callers: callers, requests: requests)
         let local: LocalAgent = try LocalPart.agent(node, store, access.slots, control, hasTakenOver: hasTakenOver)
@@ -30,14 +30,15 @@ struct NodeAssembly: Sendable {
         let audit: AuditTrail? = try await AuditPart.open(node)
         let server: ServerFeatures? = role.server.map { ServerFeatures($0, node) }
         let certificates: AgentMesh = AgentMesh(node, local, callers: callers, readTimeout: settings.readTimeout)
+        let listeners: ListenerCertificates = .init(node, mesh: certificates)
         let traffic: TrafficReporter = TrafficReporter(node)
         let proxies: AgentProxies = AgentProxies(
             node, agent: local, credentials: certificates.manager, fallback: settings.intentionFallback,
             callers: callers,
-            audit: audit, tally: traffic.tally)
+            audit: audit, tally: traffic.tally, certificates: listeners)
         let mesh: NodeMesh = NodeMesh(certificates: certificates, sidecars: proxies, traffic: traffic.store)
         let doctor: AgentDoctor = AgentDoctor(
-            node, local: local, mesh: mesh, callers: callers, backups: server?.backups)
+            node, local: local, mesh: mesh, callers: callers, backups: server?.backups, migration: succession.migration)
         let routes: RouteTable = .complete(
             agent: local, snapshot: server?.snapshots ?? NoSnapshots(), debug: server?.debug ?? NoDebugAPI(),
             process: ThisProcess(dataDirectory: configuration.dataDirectory),
@@ -55,8 +56,9 @@ struct NodeAssembly: Sendable {
             LocalPart(node, agent: local, store: store),
             server.map { PeerPort(node, $0, callers: callers, audit: audit, http: http, names: names.forAgents) },
             certificates,
+            listeners,
             names,
-            HTTPListeners(node, http: http, inherited: succession.sockets),
+            HTTPListeners(node, http: http, inherited: succession.sockets, certificates: listeners),
             Job(until: .serving) { await PublishedAuthority.write(role, node.logger) },
             StatsdPart(node) { await local.metrics() + http.metrics },
             AnswerSweeper(http: http, names: names).job,

@@ -1,4 +1,5 @@
 import Backups
+import Certificates
 import ClusterAPI
 import ConsulImport
 import HTTPAPI
@@ -36,6 +37,14 @@ struct ServerSnapshots: SnapshotAPI {
                 self.logger.warning(
                     "the restore leaves out a part of Consul's backup",
                     metadata: ["what": "\(note.text)", "names": "\(note.names.first.joined(separator: ","))"])
+            }
+            let root: MeshRoot? = backup.state.document(MeshAuthorityState.kind, MeshAuthorityState.name).value.flatMap
+            {
+                try? MeshAuthorityState(json: $0.body).roots(at: 0).active
+            }
+            // Older servers can open only P-256 keys.
+            if backup.imported != nil, root?.keyBits ?? 256 != 256 {
+                try await DocumentStore(self.server).prepareServers(for: Registry.followingChecksLevel)
             }
             former = try await self.formerStates.keepPresent()
             self.logger.notice("the state from before the restore is kept", metadata: ["file": "\(former)"])

@@ -218,6 +218,13 @@ extension ConfigurationKeys {
             "up to 32 [more names](../guides/operations.md#more-names-in-a-certificate) for the node's certificate"),
         .used("auto_encrypt.ip_san", .texts, "up to 16 more IP addresses for it"),
         .used(
+            "auto_encrypt.use_mesh_ca", .flag(\.usesMeshCA), default: "false",
+            "HTTPS and `ports.grpc_tls` get their certificate from the mesh's CA, as with Consul's `auto_encrypt.tls`; only in Serai"
+        ),
+        .used(
+            "auto_encrypt.allow_tls", .flag(\.signsListeners), default: "false",
+            "this server signs such certificates, with any host names outside of the cluster's domain"),
+        .used(
             "tls.grpc.use_auto_cert", .flag, default: "true",
             "`ports.grpc_tls` has the node's certificate unless `cert_file` names another one; it can't be turned off"),
     ]

@@ -54,7 +54,7 @@ extension ConfigurationKeys {
         .ignored("verify_incoming_rpc", ownTLS), .ignored("verify_outgoing", ownTLS),
         .ignored("verify_server_hostname", ownTLS), .ignored("server_name", ownTLS),
         .ignored("tls_cipher_suites", ownSuites), .ignored("tls_prefer_server_cipher_suites", ownSuites),
-        .ignored("auto_encrypt.tls", ownTLS), .ignored("auto_encrypt.allow_tls", ownTLS),
+        .ignored("auto_encrypt.tls", ownTLS),
     ]
     private static let ownSuites =
         "the cipher suites are fixed: those of TLS 1.3, and those of TLS 1.2 without a known weakness"

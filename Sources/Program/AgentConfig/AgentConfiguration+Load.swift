@@ -23,8 +23,9 @@ extension AgentConfiguration {
     }
 
     /// Like `load`, but throws only if the flags or the files can't be read. The result has the other `problems`.
+    /// - Parameter asConsul: true to leave out the settings that `serai migrate node` has added.
     public static func examine(
-        arguments: [String], machine: Machine = .current
+        arguments: [String], asConsul: Bool = false, machine: Machine = .current
     ) throws(AgentConfigurationError) -> AgentConfiguration {
         let parsed = try AgentFlags.parse(arguments)
         var reader = ConfigurationReader()
@@ -43,7 +44,7 @@ extension AgentConfiguration {
             }
         }
         reader.lay(parsed.values.placed, .flags)
-        self.readJoinFile(&reader, machine)
+        if !asConsul { self.readJoinFile(&reader, machine) }
         if let problem = reader.problems.first { throw problem }
         var made = self.made(from: reader, development: parsed.development, machine: machine)
         if reader.flag("auto_reload_config") == true {
@@ -73,6 +74,9 @@ extension AgentConfiguration {
         reader.forget(Self.joinKeys)
         return self.made(from: reader, development: false, machine: machine)
     }
+
+    /// The value that the files and flags give to a key, before any default.
+    public func written(at key: String) -> ConfigurationValue? { self.written.value(at: key) }
 
     private static let joinKeys = ["retry_join", "start_join", "auto_config"]
 
@@ -105,6 +109,7 @@ extension AgentConfiguration {
         made.development = development
         made.warnings = reader.warnings
         made.written = reader.tree
+        made.ignoredKeys = reader.ignored
         // These two set defaults, so they come before the keys.
         made.nodeName = machine.hostName
         made.attempt { try $0.readRaftMultiplier(reader) }

@@ -65,6 +65,10 @@ public struct AgentConfiguration: Sendable {
     public var admission: AdmissionRules?
     /// More names for the node's certificate.
     public var extraNames = ServedNames.none
+    /// `auto_encrypt.allow_tls`
+    public var signsListeners: Bool = false
+    /// `auto_encrypt.use_mesh_ca`
+    public var usesMeshCA: Bool = false
     /// The number of intervals without any server after which a starting node gives up. 0 for no limit.
     public var retryMax = 0
     public var retryInterval: Nanoseconds = .seconds(30)
@@ -156,6 +160,8 @@ public struct AgentConfiguration: Sendable {
     public var watchedFiles: WatchedFiles?
     /// The keys as the user wrote them, merged from files and flags.
     var written: ConfigurationValue = .object([:])
+    /// The paths of Consul's keys that are set, and have no effect.
+    public var ignoredKeys: Set<String> = []
 
     public init() {}
 

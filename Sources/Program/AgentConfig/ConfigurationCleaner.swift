@@ -11,6 +11,8 @@ struct ConfigurationCleaner {
     /// The paths of the fields that were left out. For a misspelt key, it is the path that was probably meant.
     private(set) var lost: [String] = []
     private(set) var origins: [String: String] = [:]
+    /// The paths of the ignored keys that are not turned off.
+    private(set) var ignored: Set<String> = []
     private(set) var services: [ConfigurationReader.Definition] = []
     private(set) var checks: [ConfigurationReader.Definition] = []
     private(set) var watches: [ConfigurationReader.Definition] = []
@@ -77,6 +79,7 @@ struct ConfigurationCleaner {
         case .ignored:
             if !key.names.isEmpty { _ = try self.value(field.value, key.shape, path: path) }
             self.warnings.append("\(self.source.place(field.position)): \(path) has no effect: \(key.about)")
+            if !Self.isOff(field.value) { self.ignored.insert(path) }
             // The ignored key's value may still say what another key means.
             return key.setting != nil
         case .refused:

@@ -15,6 +15,7 @@ struct ConfigurationReader {
     private var lost: Set<String> = []
     /// The position where each key was last set, `file:line:column` by path. Flags are not recorded.
     private(set) var origins: [String: String] = [:]
+    private(set) var ignored: Set<String> = []
     /// The definitions in the order read.
     private(set) var services: [Definition] = []
     private(set) var checks: [Definition] = []
@@ -116,6 +117,7 @@ struct ConfigurationReader {
         self.warnings += cleaner.warnings
         self.problems += cleaner.problems
         self.lost.formUnion(cleaner.lost)
+        self.ignored.formUnion(cleaner.ignored)
         self.origins.merge(cleaner.origins) { $1 }
         self.services += cleaner.services
         self.checks += cleaner.checks

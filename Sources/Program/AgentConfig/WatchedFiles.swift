@@ -50,7 +50,7 @@ public struct WatchedFiles: Sendable, Equatable {
 
 extension AgentConfiguration {
     /// The certificates, keys and CAs that a reload reads.
-    var tlsFiles: [String] {
+    public var tlsFiles: [String] {
         let listeners = [self.https, self.xdsTLS].flatMap { settings -> [String?] in
             let identity = settings?.identity
             return [identity?.certificateFile, identity?.keyFile, settings?.authorityFile, settings?.authorityFolder]

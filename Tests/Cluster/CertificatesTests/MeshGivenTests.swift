@@ -87,8 +87,11 @@ private struct Company {
         var narrow = Company()
         narrow.maxPathLength = 0
         let cases: [(MeshAuthorityMaterial, String)] = [
-            (.init(privateKey: "x"), "PrivateKey: not an unencrypted P-256 key in PEM"),
-            (.init(privateKey: company.rootKey.pem), "PrivateKey: not an unencrypted P-256 key in PEM"),
+            (.init(privateKey: "x"), "PrivateKey: not an unencrypted P-256 key in PEM, nor one of P-384, P-521 or RSA"),
+            (
+                .init(privateKey: company.rootKey.pem, rootCertificate: root, intermediateCertificate: intermediate),
+                "PrivateKey: not an unencrypted P-256 key in PEM"
+            ),
             (.init(rootCertificate: root), "PrivateKey: missing; RootCert and IntermediateCert need it"),
             (.init(privateKey: key, rootCertificate: "x"), "RootCert: not a certificate in PEM"),
             (.init(privateKey: key, rootCertificate: root), "PrivateKey: it does not belong to RootCert"),

@@ -260,6 +260,7 @@ extension AccessRow {
         .init("GET /v1/operator/migration", "operator:read", answer: nil),
         .init("PUT /v1/operator/migration", "acl:write", answer: "400 "),
         .init("PUT /v1/operator/migration/finish", "acl:write", answer: "400 "),
+        .open("PUT /v1/operator/migration/token", answer: "400 "),
         .open("GET /v1/internal/migration/phase"),
         .open("PUT /v1/internal/migration/copy", answer: "403 "),
         .open("PUT /v1/internal/migration/status", answer: "403 "),

@@ -7,7 +7,7 @@ import signal
 
 import pytest
 from harness import OPEN, PRODUCTION, SERAI, Cluster, eventually, run
-from harness.consuls import ConsulCluster, processes_of
+from harness.consuls import ConsulCluster
 
 ALLOW = {"default_intention_policy": "allow"}
 
@@ -23,7 +23,7 @@ def test_a_setting_that_narrows_access_is_named_and_demanded_of_each_server(fold
         Cluster(folder, PRODUCTION.sized(3), lists) as cluster,
         ConsulCluster(folder / "consul", cluster, agents=0, config=config) as consul,
     ):
-        cluster.expect("the migration can't")
+        cluster.expect("the migration can't", "refus")
         old, leader = consul.servers[0], cluster.leader()
         other = next(server for server in cluster.servers if server is not leader)
 
@@ -46,6 +46,9 @@ def test_a_setting_that_narrows_access_is_named_and_demanded_of_each_server(fold
             restart(has_setting=False)
             refusal = leader.serai("migrate", *step, check=False).stderr
             assert f"on {other}: acl {{ enable_key_list_policy = true }}" in refusal
+            if step[0] == "finish":
+                other.kill()
+                assert f"can't be checked: {other}" in leader.serai("migrate", *step, check=False).stderr
             restart(has_setting=True)
             leader.serai("migrate", *step)
 
@@ -57,6 +60,8 @@ def test_the_check_refuses_what_cannot_move(folder):
         old.put("/v1/session/create", {"Name": "patroni"})
         proxy = {"Service": "envoy", "Kind": "connect-proxy", "Port": 1, "Proxy": {"DestinationServiceName": "web"}}
         old.put("/v1/catalog/register", {"Node": "pod", "Address": "127.0.9.1", "Service": proxy})
+        gateway = {"Service": "wan", "Kind": "mesh-gateway", "Port": 2}
+        old.put("/v1/catalog/register", {"Node": "pod", "Address": "127.0.9.1", "Service": gateway})
         far = consul.node("far", "127.0.3.9", is_server=True)
         far.config |= {"datacenter": "dc2", "retry_join": [], "retry_join_wan": [old.host]}
         consul.servers.append(far)
@@ -64,43 +69,10 @@ def test_the_check_refuses_what_cannot_move(folder):
         eventually(lambda: "dc2" in old.get("/v1/catalog/datacenters") and old.get("/v1/catalog/service/postgres"))
         done = check(old, "-format=json")
         obstacles = str(json.loads(done.stdout)["Obstacles"])
-        assert done.returncode == 2
+        assert done.returncode == 2 and "Mesh gateways" in done.stdout
         for text in ("postgres on consul-1", "patroni on consul-1", "envoy on pod", "federated with dc2"):
             assert text in obstacles
         assert "has not begun" in cluster.any_server().serai("migrate", "start", "-consul", old.url, check=False).stderr
-
-
-@pytest.fixture
-def encrypted(folder):
-    """The first machine has only HTTPS, with a certificate from auto_encrypt. The second has no TLS on its ports."""
-    with Cluster(folder, OPEN, ALLOW) as cluster:
-        cluster.expect("the migration can't")
-        consul = ConsulCluster(folder / "consul", cluster, config={"ca_file": f"{folder}/consul-agent-ca.pem"})
-        for words in (["ca", "create"], ["cert", "create", "-server"]):
-            run("env", "-C", folder, consul.program, "tls", *words)
-        old, machine, name = consul.servers[0], consul.agents.pop(0), f"{folder}/dc1-server-consul-0"
-        old.config |= {"cert_file": f"{name}.pem", "key_file": f"{name}-key.pem", "auto_encrypt": {"allow_tls": True}}
-        machine.config |= {"verify_outgoing": True, "auto_encrypt": {"tls": True, "ip_san": [machine.host]}}
-        machine.config["ports"] |= {"http": -1, "https": 8501, "grpc": 8502}
-        consul.agents[0].config["ports"]["grpc"] = 8502
-        with consul:
-            consul.agents.insert(0, machine)
-            machine.ca_file = folder / "mesh.pem"
-            machine.ca_file.write_text(old.get("/v1/connect/ca/roots")["Roots"][0]["RootCert"])
-            machine.start()
-            consul.start_migration()
-            yield consul
-
-
-def test_a_port_changes_its_tls_only_with_consent(encrypted):
-    machine, plain = encrypted.agents
-    before = processes_of(machine)
-    refusal = encrypted.move(machine, check=False).stderr
-    authority = machine.data / "serai/ca.pem"
-    assert "gRPC port 8502 has TLS now" in refusal and f"trust {authority}" in refusal
-    assert processes_of(machine) == before and authority.exists()
-    assert "runs Serai now" in encrypted.move(machine, "-accept-tls-change").stdout
-    assert "gRPC" not in encrypted.move(plain).stderr
 
 
 def test_an_interrupt_cancels_the_finish(folder):
@@ -113,3 +85,17 @@ def test_an_interrupt_cancels_the_finish(folder):
         assert "The finish was cancelled" in finish.output
         assert server.get("/v1/internal/migration/phase")["Finish"] == "none"
         server.serai("migrate", "finish", "-watch=0s", "-max-pause=20s")
+
+
+@pytest.mark.parametrize("limit", [{"block_endpoints": ["/v1/event"]}, {"allow_write_http_from": ["127.0.0.0/8"]}])
+def test_the_start_demands_the_limits_of_http(folder, limit):
+    with (
+        Cluster(folder, OPEN, ALLOW) as cluster,
+        ConsulCluster(folder / "consul", cluster, agents=0, config={"http_config": limit}) as consul,
+    ):
+        server = cluster.any_server()
+        assert min(limit) in server.serai("migrate", "start", "-consul", consul.servers[0].url, check=False).stderr
+        server.kill()
+        server.config["http_config"] = limit
+        server.start()
+        consul.start_migration()

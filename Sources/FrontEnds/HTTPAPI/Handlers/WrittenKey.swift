@@ -6,7 +6,7 @@ import Registry
 import SwiftProtobuf
 import Units
 
-/// The key or prefix that a write changes. `docs/guides/keys.md` has the rules as a table.
+/// The key or prefix that a write changes. `docs/reference/key-names.md` has the rules as a table.
 struct WrittenKey {
     private(set) var name: ByteKey
     /// The other key that the same path leads to as soon as `name` is deleted.

@@ -85,7 +85,8 @@ extension HTTPAPI {
         try self.refuseUnavailable(route, request)
         try request.checkCacheControl(for: route)
         if let forwarder = self.forwarder(for: route) {
-            guard route.view != nil, request.asksForView, !self.isRelayed(route) else {
+            // `?cached` must work without servers, also during a migration.
+            guard route.view != nil, request.asksForView, !self.isRelayed(route) || request.query.has("cached") else {
                 try self.checkRates(request)
                 return .forward(forwarder)
             }

@@ -26,6 +26,8 @@ public final class MeshAuthorityService: Sendable {
     private let material: MeshAuthorityMaterial
     /// True if the first CA has its root in Vault. `VaultAuthority` creates it then.
     private let awaitsVault: Bool
+    /// `auto_encrypt.allow_tls`: agents may have certificates for their listeners.
+    let signsListeners: Bool
     public let leads: @Sendable () -> Bool
     public let clock: @Sendable () -> UnixSeconds
     public let surroundings: ClusterSurroundings
@@ -41,6 +43,7 @@ public final class MeshAuthorityService: Sendable {
         cluster: any ServerAPI, clusterID: String, sealer: Sealer,
         settings: MeshAuthoritySettings = MeshAuthoritySettings(),
         material: MeshAuthorityMaterial = MeshAuthorityMaterial(), awaitsVault: Bool = false,
+        signsListeners: Bool = false,
         leads: @escaping @Sendable () -> Bool,
         clock: @escaping @Sendable () -> UnixSeconds = { .now() }, surroundings: ClusterSurroundings = .process,
         logger: Logger
@@ -51,6 +54,7 @@ public final class MeshAuthorityService: Sendable {
         self.settings = settings
         self.material = material
         self.awaitsVault = awaitsVault
+        self.signsListeners = signsListeners
         self.leads = leads
         self.clock = clock
         self.surroundings = surroundings
@@ -123,7 +127,8 @@ public final class MeshAuthorityService: Sendable {
     /// - Throws: `.overloaded` when this server has reached its limit of signatures per second; `.refused` with 400
     ///   when the request is invalid.
     public func sign(
-        csrDER: [UInt8], uri: (_ trustDomain: String) -> String, service: String, hosts: [String] = []
+        csrDER: [UInt8], uri: (_ trustDomain: String) -> String, service: String, hosts: [String] = [],
+        listener: ServedNames? = nil
     ) async throws(ClusterError) -> (leaf: MeshSignedLeaf, uri: String) {
         guard let registry = self.cluster.currentView?.registry else { throw .noLeader }
         var document = registry.document(MeshAuthorityState.kind, MeshAuthorityState.name).value
@@ -139,7 +144,7 @@ public final class MeshAuthorityService: Sendable {
         do throws(CertificatesError) {
             let names = Self.dnsNames(service, issuer.trustDomain) + hosts
             let leaf = try issuer.sign(
-                csrDER: csrDER, uri: uri, service: service, dnsNames: names, now: self.clock())
+                csrDER: csrDER, uri: uri, service: service, dnsNames: names, listener: listener, now: self.clock())
             return (leaf, uri)
         } catch .signingRefused(let reason) {
             throw .refused(.invalid, "certificate request refused: \(reason)")
@@ -218,6 +223,14 @@ public final class MeshAuthorityService: Sendable {
         withoutCrossSigning: Bool
     ) async throws(ClusterError) {
         try await self.cluster.compareClocks().demandAgreement()
+        let trial: MeshAuthority? = try? MeshAuthority(
+            clusterID: self.clusterID, material: MeshAuthorityMaterial(privateKey: material.privateKey),
+            sealer: self.sealer, now: self.clock())
+        // Older servers can open only P-256 keys.
+        if material.intermediateCertificate.isEmpty, (try? trial?.state.roots(at: 0))?.active?.keyBits ?? 256 != 256 {
+            try await DocumentStore(self.cluster, now: self.surroundings.now).prepareServers(
+                for: Registry.followingChecksLevel)
+        }
         if !self.awaitsVault { try await self.found() }
         let now = self.clock()
         try await self.change { authority, index throws(CertificatesError) in

@@ -33,6 +33,7 @@ public struct NodeCertificates: Sendable {
     public func sign(
         _ wanted: MeshSignRequest, by authority: MeshAuthorityService, token: String?, from sender: TokenSender
     ) async throws(ClusterError) -> MeshSignAnswer {
+        if let names = wanted.listenerNames { return try await self.signListener(wanted, names, by: authority) }
         let service = wanted.service
         // Older servers don't encode the name. Whoever parses their URI would read "vault?" or "vaul%74" as "vault".
         if self.callers.isEnabled, service.utf8.contains(where: { $0 < 0x20 || "/?#%".utf8.contains($0) }) {
@@ -52,6 +53,30 @@ public struct NodeCertificates: Sendable {
             uri: { ServiceIdentity(trustDomain: $0, datacenter: datacenter, service: service).uri },
             service: service, hosts: self.hosts(of: service, services, registry))
         authority.note(signed.leaf, of: service, onNode: self.node)
+        return MeshSignAnswer(leaf: signed.leaf, identity: signed.uri, index: registry.shownIndex)
+    }
+
+    /// The node need not be in the catalog: a machine asks before it moves from Consul.
+    private func signListener(
+        _ wanted: MeshSignRequest, _ texts: [String], by authority: MeshAuthorityService
+    ) async throws(ClusterError) -> MeshSignAnswer {
+        guard authority.signsListeners else {
+            throw .refused(.denied, "server \(self.server.identity.nodeName) lacks auto_encrypt.allow_tls")
+        }
+        guard texts.count <= 3 * ServedNames.wishesMax else { throw .refused(.invalid, "too many names") }
+        let registry: Registry = try await self.newestState()
+        let datacenter: String = self.server.identity.datacenter
+        let names: ServedNames = .init(
+            dns: texts.filter { IPAddress($0) == nil }, addresses: texts.compactMap { IPAddress($0) })
+        for name in names.dns {
+            let why: String? = ServedNames.complaint(
+                about: name, of: self.node, role: .agent, datacenter: datacenter,
+                domains: [self.domain.asciiLowercased.split(separator: ".").joined(separator: ".")])
+            if let why { throw .refused(.invalid, "\(name.prefix(256)): \(why)") }
+        }
+        let signed: (leaf: MeshSignedLeaf, uri: String) = try await authority.sign(
+            csrDER: [UInt8](wanted.request), uri: { "spiffe://\($0)/agent/client/dc/\(datacenter)/id/\(self.node)" },
+            service: "", listener: names)
         return MeshSignAnswer(leaf: signed.leaf, identity: signed.uri, index: registry.shownIndex)
     }
 

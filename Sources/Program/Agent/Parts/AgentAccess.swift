@@ -4,6 +4,7 @@ import Authentication
 import ClusterAPI
 import Diagnosis
 import Logging
+import Migration
 import Server
 import Units
 
@@ -19,7 +20,7 @@ struct AgentAccess: NodePart {
     private let working: BackgroundTask = BackgroundTask()
     private let work: @Sendable () async -> Void
 
-    init(_ node: NodeContext) throws(AgentFailure) {
+    init(_ node: NodeContext, migration: ServerMigration?) throws(AgentFailure) {
         let (configuration, logger): (AgentConfiguration, Logger) = (node.configuration, node.logger)
         let slots = try Self.slots(configuration, logger)
         self.slots = slots
@@ -33,7 +34,8 @@ struct AgentAccess: NodePart {
         case .server(let server):
             let callers: ServerCallers = ServerCallers(
                 cluster: server, settings: configuration.access, slots: slots, uses: uses,
-                firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() })
+                firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() },
+                awaitCopy: { await migration?.awaitCopy(ofToken: $0) })
             self.callers = callers
             self.storage = nil
             let secret = configuration.initialManagementToken

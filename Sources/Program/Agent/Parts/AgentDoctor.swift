@@ -8,6 +8,7 @@ import Doctor
 import Fairness
 import LocalAgent
 import MeshCA
+import Migration
 import Server
 import Units
 
@@ -21,7 +22,8 @@ struct AgentDoctor: Sendable {
     let work: @Sendable () async -> Void
 
     init(
-        _ node: NodeContext, local: LocalAgent, mesh: NodeMesh, callers: any CallerDirectory, backups: BackupScheduler?
+        _ node: NodeContext, local: LocalAgent, mesh: NodeMesh, callers: any CallerDirectory, backups: BackupScheduler?,
+        migration: ServerMigration?
     ) {
         let check: SelfCheck = SelfCheck(
             folder: node.configuration.dataDirectory, agent: local, proxies: { await mesh.proxies() },
@@ -34,6 +36,7 @@ struct AgentDoctor: Sendable {
                 { _ in Remarks(findings: server.keyFindings) },
                 { _ in server.recoveryRemarks },
                 { _ in server.copyRemarks },
+                { _ in migration?.remarks ?? Remarks() },
                 { _ in backups?.status.remarks ?? Remarks() },
                 {
                     Remarks(

@@ -18,6 +18,7 @@ struct AgentMesh: NodePart {
     let manager: MeshCertificateManager
     let authority: MeshAuthorityService?
     let vault: VaultAuthority?
+    let questions: any MeshQuestions
     private let role: NodeRole
     private let task: BackgroundTask = BackgroundTask()
 
@@ -33,7 +34,8 @@ struct AgentMesh: NodePart {
             let own = MeshAuthorityService(
                 cluster: server, clusterID: configuration.meshClusterID ?? server.clusterID, sealer: server.sealer,
                 settings: configuration.meshAuthority, material: configuration.meshMaterial,
-                awaitsVault: configuration.meshVault != nil, leads: { server.isLeader }, logger: logger)
+                awaitsVault: configuration.meshVault != nil, signsListeners: configuration.signsListeners,
+                leads: { server.isLeader }, logger: logger)
             authority = own
             questions = LocalMeshQuestions(
                 server: server, authority: own, callers: callers, domain: configuration.domain, readTimeout: readTimeout
@@ -49,6 +51,7 @@ struct AgentMesh: NodePart {
             hasTerminatingGateway: { await names.hasTerminatingGateway() }, logger: logger, servers: questions)
         role.cluster.observeHistory { [weak manager] in Task { [weak manager] in await manager?.startAnew() } }
         self.manager = manager
+        self.questions = questions
         self.authority = authority
         self.role = role
         self.vault = authority.map { VaultAuthority($0, own: configuration.meshVault) }

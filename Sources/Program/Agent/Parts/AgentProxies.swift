@@ -17,6 +17,7 @@ import Xds
 final class AgentProxies: NodePart {
     let xds: Xds
     private let node: NodeContext
+    private let certificates: ListenerCertificates
     private let agent: LocalAgent
     private let connectionChecks: BackgroundTask = BackgroundTask()
     /// The certificates of `ports.grpc_tls`.
@@ -26,7 +27,7 @@ final class AgentProxies: NodePart {
     init(
         _ node: NodeContext, agent: LocalAgent,
         credentials: any MeshCredentials, fallback: Intention.Action, callers: any CallerDirectory, audit: AuditTrail?,
-        tally: TrafficTally
+        tally: TrafficTally, certificates: ListenerCertificates
     ) {
         let configuration: AgentConfiguration = node.configuration
         let xds = Xds(
@@ -68,6 +69,7 @@ final class AgentProxies: NodePart {
             logger: node.logger)
         self.xds = xds
         self.node = node
+        self.certificates = certificates
         self.agent = agent
     }
 
@@ -81,7 +83,7 @@ final class AgentProxies: NodePart {
         if let port = self.node.configuration.ports.grpcTLS, let settings = self.node.configuration.xdsTLS {
             let tls: ServerTLS
             do {
-                tls = try ServerTLS(settings) { [role = self.node.role] in role.credentials }
+                tls = try self.certificates.tls(settings)
             } catch {
                 throw AgentFailure("ports.grpc_tls: xDS can't be served over TLS: \(error)")
             }

@@ -29,7 +29,7 @@ final class ConsulSuccession: NodePart {
     init(_ node: NodeContext) throws {
         self.folder = ConsulFolder(around: node.configuration.dataDirectory)
         self.move = try self.folder?.move()
-        self.sockets = self.move == nil ? nil : self.folder.map { ListeningSockets(offeredIn: $0) }
+        self.sockets = self.folder.map { ListeningSockets(offeredIn: $0) }
         self.node = node
         switch node.role {
         case .server(let server):
@@ -99,8 +99,15 @@ final class ConsulSuccession: NodePart {
 
     private func standIn() async throws -> Task<Void, Never>? {
         guard let folder, let move, self.migration == nil else { return nil }
+        var member: GossipState = move.member
+        // The machine may have got another address since its move.
+        if let host = IPAddress(self.node.configuration.advertiseAddress),
+            move.advertised.flatMap({ IPAddress($0) }) ?? host != host
+        {
+            member.address.host = host.bytes
+        }
         let standIn: GossipStandIn = GossipStandIn(
-            replacing: move.member, servers: move.servers, wire: try folder.gossipWire(),
+            replacing: member, servers: move.servers, wire: try folder.gossipWire(),
             now: SystemClock.wallTime() / 1_000_000_000, group: self.node.group, logger: self.node.logger)
         let port: Int = self.node.configuration.ports.gossip
         do {
@@ -115,31 +122,5 @@ final class ConsulSuccession: NodePart {
     func stop(_ stage: StopStage) {
         guard stage == .serving else { return }
         for task in self.tasks.withLock({ $0 }) { task.cancel() }
-    }
-}
-
-/// Joins the cluster as the agent with this configuration, and asks for the migration. It registers nothing, and opens no port.
-/// The agent's start is quick afterwards, because it has its certificate.
-/// A migration that has just begun gets ten seconds for its first copy.
-public func migrationNews(askingAs configuration: AgentConfiguration, logger: Logger) async throws -> MigrationNews {
-    let failure: Mutex<String?> = Mutex(nil)
-    var settings: AgentLinkSettings = RunningAgent.linkSettings(
-        configuration, try RunningAgent.joinToken(configuration), { reason in failure.withLock { $0 = reason } }, logger
-    )
-    settings.hasCoordinates = false
-    let link: AgentLink = try await AgentLink.start(
-        settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
-    do {
-        var news: MigrationNews = try await MigrationNews(from: link)
-        let end: Instant = SystemClock.now() + .seconds(10)
-        while news.phase == .following, !news.hasNode, SystemClock.now() < end {
-            try await Task.sleep(for: .milliseconds(100))
-            news = try await MigrationNews(from: link)
-        }
-        await link.stop()
-        return news
-    } catch {
-        await link.stop()
-        throw AgentFailure(failure.withLock { $0 } ?? "\(error)")
     }
 }

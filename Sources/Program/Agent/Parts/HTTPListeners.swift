@@ -11,6 +11,7 @@ import Units
 /// Serves the HTTP API on each configured address, with and without TLS.
 final class HTTPListeners: NodePart {
     private let node: NodeContext
+    private let certificates: ListenerCertificates
     private let http: HTTPAPI
     /// The sockets that Consul's agent has listened on. Nil unless the machine has just moved.
     private let inherited: ListeningSockets?
@@ -18,8 +19,9 @@ final class HTTPListeners: NodePart {
     /// The certificates for HTTPS.
     private let tls: Mutex<ServerTLS?> = Mutex(nil)
 
-    init(_ node: NodeContext, http: HTTPAPI, inherited: ListeningSockets?) {
+    init(_ node: NodeContext, http: HTTPAPI, inherited: ListeningSockets?, certificates: ListenerCertificates) {
         self.node = node
+        self.certificates = certificates
         self.http = http
         self.inherited = inherited
     }
@@ -32,7 +34,7 @@ final class HTTPListeners: NodePart {
         if let port = configuration.ports.https, let settings = configuration.https {
             let tls: ServerTLS
             do {
-                tls = try ServerTLS(settings) { [role = self.node.role] in role.credentials }
+                tls = try self.certificates.tls(settings)
             } catch {
                 throw AgentFailure("HTTPS can't be served: \(error)")
             }

@@ -49,14 +49,26 @@ final class ProcessControl: ProcessControlAPI, NodePart {
     }
 
     /// Returns the nodes with a lease, which are servers and agents. Nodes that were registered over the API are not members.
+    /// During a migration, Consul's client agents are.
     private func members(of server: Server, wide: Bool) async -> [Member] {
         guard let view = try? await server.view(.stale, timeout: .seconds(2)) else { return [] }
         let registry = view.registry
         let lost: Set<String> = view.knownLeader ? [] : await Self.unreachableServers(of: server)
         var members: [Member] = []
         for node in registry.allNodes().value {
-            guard let health = registry.checks(onNode: node.name).value.first(where: { $0.id == Registry.agentCheckID })
-            else { continue }
+            guard let health = registry.check(Registry.agentCheckID, onNode: node.name) else {
+                if !wide, let gossip = registry.check(NameHolder.gossipCheckID, onNode: node.name) {
+                    members.append(
+                        Member(
+                            name: node.name, address: node.address, port: self.configuration.ports.gossip,
+                            tags: [
+                                ("build", "consul"), ("dc", node.datacenter), ("id", node.id), ("role", "node"),
+                                ("segment", ""), ("vsn", "2"),
+                            ],
+                            status: gossip.status == .critical ? .failed : .alive))
+                }
+                continue
+            }
             let service = registry.nodeServices(node.name).value?.services.first { $0.id == "consul" }
             if wide, service == nil { continue }
             members.append(

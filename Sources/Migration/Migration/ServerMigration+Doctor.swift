@@ -1,0 +1,32 @@
+import ClusterAPI
+import Diagnosis
+import Synchronization
+
+extension ServerMigration {
+    /// This server's part of `serai doctor`. Only the leader knows the troubles of the copy.
+    public var remarks: Remarks {
+        guard let view = self.cluster.currentView, let record = view.reading({ MigrationRecord(in: $0) }),
+            record.phase != .finished
+        else { return Remarks() }
+        var remarks: Remarks = .init(notes: [
+            "A migration is under way: Consul owns the data until serai migrate finish."
+        ])
+        if !self.state.withLock({ $0.isReachable }) {
+            remarks.findings.append(
+                Finding(
+                    "migration-consul-unreachable", .critical, subjects: [self.cluster.identity.nodeName],
+                    summary:
+                        "Consul at \(listing(record.addresses)) is unreachable or has no leader, so writes, keys and sessions fail.",
+                    remedy:
+                        "Repair Consul, or give its new addresses to serai migrate start. If it is lost for good, run "
+                        + "serai migrate finish -consul-is-lost.", command: "serai migrate status"))
+        } else if let trouble = self.state.withLock({ $0.mirror })?.troubles.first {
+            remarks.findings.append(
+                Finding(
+                    "migration-stalled", .warning, subjects: [], summary: "The migration \(trouble).",
+                    remedy: "Remove the cause. Until then, both sides may show different data.",
+                    command: "serai migrate status"))
+        }
+        return remarks
+    }
+}

@@ -1,0 +1,102 @@
+# takes: 60 s
+# needs: consul
+"""A migration has a way on when its token or all of Consul is lost."""
+
+import re
+
+import pages
+import pytest
+from harness import PRODUCTION, Token, eventually
+from harness.consuls import ConsulCluster
+
+SETTING = PRODUCTION.sized(servers=1)
+PAGE = pages.read("docs/guides/from-consul.md")
+MANAGEMENT = [{"Name": "global-management"}]
+
+
+@pytest.fixture(scope="module")
+def consul(cluster):
+    with ConsulCluster(cluster.folder / "consul", cluster) as old:
+        for machine in old.agents:
+            machine.put("/v1/agent/service/register", {"Name": "db"})
+        old.start_migration()
+        old.move(old.agents[0])
+        yield old
+
+
+@pytest.fixture(autouse=True)
+def _refusals(cluster):
+    cluster.expect("the migration can't", "refus")
+
+
+def doctor(consul):
+    return consul.serai.any_server().serai("doctor", "-format=json", check=False).stdout
+
+
+def test_a_moved_machine_knows_the_members_and_the_newest_tokens_of_consul(consul):
+    machine = consul.agents[0]
+    assert re.search(r"machine-2 .* alive +client +consul", machine.serai("members").stdout)
+    for _ in range(5):
+        assert machine.get("/v1/agent/self", token=consul.token('agent_prefix "" { policy = "read" }'))
+    assert machine.ask("/v1/agent/self", token=Token("unknown")).status == 403
+    assert "A migration is under way" in doctor(consul)
+
+
+def test_a_cached_read_needs_no_server(cluster, consul):
+    machine, server, path = consul.agents[0], cluster.any_server(), "/v1/health/service/db?cached"
+    eventually(lambda: len(machine.get(path)) == 2)
+    server.kill()
+    assert len(machine.get(path)) == 2
+    server.start()
+
+
+def test_a_token_that_only_consul_knows_replaces_a_deleted_one(cluster, consul):
+    old, server = consul.servers[0], cluster.any_server()
+
+    def replace(secret):
+        access = dict.fromkeys(["CACert", "ClientCert", "ClientKey", "TLSServerName"], "") | {"Token": secret}
+        return server.ask("/v1/operator/migration/token", "PUT", access, token=Token()).status
+
+    first = consul.token(Policies=MANAGEMENT)
+    server.serai("migrate", "start", "-consul", old.url, token=first)
+    assert replace(cluster.operator.secret) == 403
+    old.delete(f"/v1/acl/token/{first.accessor}")
+    eventually(lambda: "migration-stalled" in doctor(consul))
+    weak, second = consul.token('acl = "read"'), consul.token(Policies=MANAGEMENT)
+    assert {replace(secret) for secret in ("", " ", "anonymous", first.secret, weak.secret)} == {403}
+    server.serai("migrate", "start", "-consul", old.url, token=second)
+    eventually(lambda: "migration-stalled" not in doctor(consul))
+
+
+def test_the_copy_becomes_the_owner_with_sessions_that_can_end(cluster, consul):
+    (moved, other), server = consul.agents, cluster.any_server()
+    command = PAGE.block("finish -consul-is-lost").code.split()[1:]
+    moved.put("/v1/agent/check/register", {"Name": "disk", "TTL": "1h", "Status": "passing"})
+    wishes = {
+        "kept": (other, {"TTL": "1h", "LockDelay": "3s", "Behavior": "delete"}),
+        "failed": (moved, {"Checks": ["serfHealth", "disk"], "Behavior": "delete"}),
+        "expired": (moved, {"TTL": "10s", "Behavior": "delete"}),
+    }
+    for key, (node, wish) in wishes.items():
+        session = eventually(lambda node=node, wish=wish: node.put("/v1/session/create", wish))["ID"]
+        assert node.put(f"/v1/kv/lock/{key}?acquire={session}", "x") is True
+    (before,) = other.get(f"/v1/session/node/{other}")
+    eventually(lambda: server.serai("migrate", "status"))
+    assert "Consul still runs" in server.serai(*command, check=False).stderr
+
+    consul.kill(consul.servers[0])
+    moved.put("/v1/agent/check/fail/disk")
+    server.kill()
+    server.start()
+    eventually(lambda: "migration-consul-unreachable" in doctor(consul))
+    assert re.search(r"-consul-is-lost .* is \d+ s old", server.serai("migrate", "finish", check=False).stderr)
+    assert "old at the finish" in server.serai(*command).stdout
+    assert "lock/failed" not in server.get("/v1/kv/lock/?keys")
+    assert "migration" not in doctor(consul)
+
+    consul.move(other)
+    eventually(lambda: other.get("/v1/kv/lock/?keys"), ["lock/kept"].__eq__, seconds=60)
+    (after,) = other.get(f"/v1/session/node/{other}")
+    assert all(after[field] == before[field] for field in ("ID", "TTL", "LockDelay", "Behavior", "NodeChecks"))
+    eventually(lambda: [row["CheckID"] for row in other.get(f"/v1/health/node/{other}")], ["serfHealth"].__eq__)
+    assert moved.put("/v1/kv/ours", "x") is True and moved.dig("db.service.consul") == [other.host]
