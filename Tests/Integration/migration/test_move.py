@@ -1,45 +1,32 @@
 # takes: 200 s
 # needs: consul, vault, judge
+# alone: it measures times
 """Follows docs/guides/from-consul.md with three servers and four machines of Consul, while real programs use them.
 
-The fixture `move` takes all steps. The tests judge what the programs have seen.
+Each machine has a real systemd. The fixture `move` takes all steps. The tests judge what the programs have seen.
 """
 
 import concurrent.futures
 import contextlib
 import itertools
-import json
 import os
 import pathlib
-import sys
 import tempfile
 import time
 import types
 
 import pages
 import pytest
-from harness import PRODUCTION, ROOT, Token, Workload, eventually, free_port, request, run
-from harness.consuls import DNS_RULES, ConsulCluster
+from harness import PRODUCTION, Token, Workload, eventually, free_port, request
+from harness.booted import BootedConsul
 from harness.vaults import Vault
 from harness.witnesses import Patroni, Probe, contending, following, resolving
+from history import CLIENT_RULES, LONGEST_GAP, judge, start_crowd
 from terminal import Terminal
-
-sys.path.append(str(ROOT / "chaos/lib"))
-import clients
 
 SETTING = PRODUCTION.sized(servers=3, agents=0)
 PAGE = pages.read("docs/guides/from-consul.md")
 VAULT = pages.read("docs/guides/vault.md")
-CLIENT_RULES = f"""
-    key_prefix ""     {{ policy = "write" }}
-    session_prefix "" {{ policy = "write" }}
-    agent_prefix ""   {{ policy = "read" }}
-    {DNS_RULES}
-"""
-SHARES = dict.fromkeys(clients.WORKLOADS, 0) | dict.fromkeys(
-    ["registers", "appends", "transactions", "counters", "locks", "watches"], 1
-)
-LONGEST_GAP = 2
 
 
 class Move:
@@ -53,26 +40,27 @@ class Move:
         self.running = None
 
     def type(self, name, node, block, own, token=None):
-        folder = self.folder / f"terminal-{next(self.numbers)}"
-        with Terminal.at(node, folder, token) as terminal:
-            start = time.monotonic()
-            self.running = (name, node)
-            output = terminal.run(block.replacing(own).code)
-            self.running = None
+        start, code = time.monotonic(), block.replacing(own).code
+        self.running = (name, node)
+        if node in self.consul.machines:
+            output = node.shell(code, token).stdout
+        else:
+            with Terminal.at(node, self.folder / f"terminal-{next(self.numbers)}", token) as terminal:
+                output = terminal.run(code)
+        self.running = None
         # What a step disturbs must work again within this time.
         time.sleep(LONGEST_GAP + 1)
         self.steps[name] = types.SimpleNamespace(start=start, end=time.monotonic(), output=output)
 
     def begin(self):
         servers, machine = self.consul.servers, self.consul.agents[0]
-        own = {"http://consul-1:8500": servers[0].url, "/etc/consul.d": machine.folder}
+        own = {"http://consul-1:8500": servers[0].url}
         self.type("check", machine, PAGE.block("migrate check"), own)
         own = {f"http://{server}:8500": server.url for server in servers}
         self.type("start", self.cluster.servers[0], PAGE.block("migrate start"), own)
 
     def move(self, machine, name=""):
         own = {f"serai-{number + 1}": server.host for number, server in enumerate(self.cluster.servers)}
-        own["agent.token"] = self.cluster.folder / "keys/agent.token"
         self.type(name or f"move {machine}", machine, PAGE.block("migrate node -retry"), own, Token())
 
     def finish(self):
@@ -182,6 +170,8 @@ def take_steps(move):
     # Each session of Patroni, Vault and `consul lock` needs a renewal in this time.
     time.sleep(35)
     move.steps["without Consul"] = types.SimpleNamespace(start=start, end=time.monotonic(), output="")
+    for machine in consul.agents:
+        move.type(f"service {machine}", machine, PAGE.block("migrate service"), {}, Token())
     move.resolvers += [old_side, new_side]
 
 
@@ -192,18 +182,14 @@ def move(cluster):
     cluster.expect("the migration can't")
     with contextlib.ExitStack() as stack:
         api = stack.enter_context(Workload(free_port(), lambda _: "api"))
-        consul = ConsulCluster(cluster.folder / "consul", cluster, servers=3, agents=4)
+        consul = BootedConsul(cluster.folder / "consul", cluster, servers=3, agents=4)
         for node in consul.agents:
             check = {"tcp": f"127.0.0.1:{api.port}", "interval": "5s"}
             node.config["service"] = {"name": f"at-{node}", "check": check, "token": cluster.operator.secret}
         # The guide asks for this on a machine that goes back.
         consul.agents[3].config["service"]["check"]["status"] = "passing"
         move = Move(cluster, stack.enter_context(consul), folder)
-        consul.servers[0].put("/v1/catalog/register", {"Node": clients.NODE, "Address": "127.0.0.1"})
-        hosts = [node.host for node in consul.agents]
-        # It forks, so it comes before most threads.
-        crowd = clients.Crowd(folder, hosts, 12, 1, SHARES, 0.05, is_ours=False, numbers=False, token=move.token.secret)
-        crowd.start()
+        crowd = start_crowd(folder, consul, move.token)
         stack.callback(crowd.end)
         databases = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir="/tmp")))
         databases.chmod(0o755)
@@ -235,22 +221,8 @@ def test_the_commands_say_what_happens(move):
 
 
 def test_the_history_is_linearizable_and_no_acknowledged_write_is_lost(move):
-    lines = [line for file in move.folder.glob("history-*.jsonl") for line in file.read_text().splitlines()]
-    records = [
-        {"key": name, "kind": "fault", "call": int(step.start * 1e9), "returned": int(step.end * 1e9)}
-        for name, step in move.steps.items()
-        if name == "finish" or name == "back" or name.startswith("move")
-    ]
-    for server in move.cluster.servers:
-        seen = {"call": time.monotonic_ns(), "returned": time.monotonic_ns(), "view": server.name}
-        records.append({"key": "append/", "kind": "survey", "names": server.get("/v1/kv/append/?keys"), **seen})
-        for key in clients.Counters.keys:
-            records.append({"key": key, "kind": "total", "result": server.ask(f"/v1/kv/{key}?raw").text, **seen})
-    history = move.folder / "history.jsonl"
-    history.write_text("\n".join([*lines, *(json.dumps({"client": 0, **record}) for record in records)]))
-    done = run(os.environ["JUDGE"], history, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert all(promise in done.stdout for promise in ("single keys", "locks have one holder", "is lost", "a watch"))
+    steps = {name: step for name, step in move.steps.items() if name.startswith(("finish", "back", "move", "service"))}
+    lines = judge(move.folder, steps, move.cluster.servers)
     assert len(lines) > 5000 and not any('"sessionLost"' in line for line in lines)
     assert len(move.secrets) > 300 and set(move.secrets) <= set(
         move.vaults[0].ask("secret", method="LIST")["data"]["keys"]
@@ -292,6 +264,7 @@ def test_no_step_interrupts_writes_or_the_mesh_for_more_than_two_seconds(move):
         f"{name}: longest time without a success, in s: {gaps[name]}\n{step.output}"
         for name, step in move.steps.items()
     ]
-    pathlib.Path(os.environ["FIGURES"]).write_text("\n".join(figures))
+    with open(os.environ["FIGURES"], "a") as file:
+        print(*figures, sep="\n", file=file)
     assert [line for probe in move.writes.values() for line in probe.wrong] == []
     assert {name: row for name, row in gaps.items() if max(row.values()) > LONGEST_GAP} == {}

@@ -1,88 +1,80 @@
-# takes: 30 s
+# takes: 60 s
 # needs: consul
-"""The agent is a service of a real systemd, in a container that shares the test's network and this machine's /usr."""
+"""One machine with a real systemd goes from Consul's service to Serai's."""
 
-import json
-import pathlib
-import re
-import shutil
-
+import pages
 import pytest
-from harness import OPEN, SERAI, Cluster, eventually, run
-from harness.consuls import ConsulCluster
+from harness import OPEN, eventually
+from harness.booted import BootedConsul
 
-FILES = {
-    "etc/passwd": "root:x:0:0::/:/bin/sh\nconsul:x:990:990::/:/bin/false\n",
-    "etc/group": "root:x:0:\nconsul:x:990:\n",
-    "etc/systemd/system/consul.service": """[Unit]
-DefaultDependencies=no
-[Service]
-Type=notify
-User=consul
-Restart=on-failure
-LimitNOFILE=8192
-StandardOutput=append:/var/agent.log
-ExecStartPre=/bin/sleep 0.5
-ExecStart=/opt/bin/consul agent -config-file=/etc/consul.json
-""",
-    "etc/systemd/system/app.service": """[Unit]
-DefaultDependencies=no
-BindsTo=consul.service
-After=consul.service
-[Service]
-ExecStart=/bin/sleep infinity
-""",
-    # As on a busy machine.
-    "opt/bin/systemctl": '#!/bin/sh\necho "$*" >>/etc/calls; sleep .02; exec /usr/bin/systemctl "$@"\n',
-}
+SETTING = OPEN
+PAGE = pages.read("docs/guides/from-consul.md")
+APP = "[Unit]\nBindsTo=consul.service\nAfter=consul.service\n[Service]\nExecStart=/bin/sleep infinity\n"
+#: As on a busy machine.
+SLOW_SYSTEMCTL = '#!/bin/sh\necho "$*" >>/etc/calls; sleep .02; exec /usr/bin/systemctl "$@"\n'
 
 
-@pytest.fixture
-def consul(folder):
-    with (
-        Cluster(folder, OPEN, {"default_intention_policy": "allow"}) as cluster,
-        ConsulCluster(folder / "consul", cluster, agents=0) as old,
-    ):
-        cluster.expect("the migration can't")
+@pytest.fixture(scope="module")
+def node_config():
+    return {"default_intention_policy": "allow"}
+
+
+@pytest.fixture(scope="module")
+def consul(cluster):
+    with BootedConsul(cluster.folder / "consul", cluster, agents=1) as old:
+        old.session = old.agents[0].put("/v1/session/create")["ID"]
+        old.agents[0].put("/v1/agent/service/register", {"Name": "db"})
+        old.start_migration()
         yield old
 
 
-@pytest.fixture
-def machine(consul):
-    node, root = consul.node("machine", "127.0.3.11"), consul.folder / "root"
-    for name in ("usr", "var", "etc/systemd/system", "opt/bin", "opt/consul"):
-        (root / name).mkdir(parents=True)
-    for name in ("bin", "sbin", "lib", "lib64"):
-        (root / name).symlink_to(f"usr/{name}")
-    for name, text in (FILES | {"etc/consul.json": json.dumps(node.config | {"data_dir": "/opt/consul"})}).items():
-        (root / name).write_text(text)
-    for file in ("/etc/os-release", consul.serai.folder / "keys/agent.token"):
-        shutil.copy(file, root / "etc")
-    (root / "opt/bin/systemctl").chmod(0o755)
-    shutil.chown(root / "opt/consul", 990, 990)
-    words = ["systemd-nspawn", "--quiet", "--boot", "--register=no", "--keep-unit", f"--directory={root}"]
-    words += ["--resolv-conf=off", "--link-journal=no", "--bind-ro=/usr", f"--bind-ro={SERAI}:/opt/bin/serai"]
-    # Only the program of the packages contains Swift's libraries.
-    libraries = re.findall(r"=> (\S+)/libswiftCore", run("ldd", SERAI, check=False).stdout)
-    words += [f"--bind-ro={path}" for path in libraries]
-    words += [f"--bind-ro={consul.program}:/opt/bin/consul", "--", "systemd.unit=app.service"]
-    container = consul.serai.spawn("container", words)
-    eventually((root / "var/agent.log").exists, what="the container boots")
-    first = pathlib.Path(f"/proc/{container.child.pid}/task/{container.child.pid}/children").read_text().strip()
-    enter = ["nsenter", "-t", first, "-m", "-u", "-i", "-p", "-C", "env", "PATH=/opt/bin:/usr/bin"]
-    node.run = lambda *command: run(*enter, *command, env=node.environment()).stdout
-    yield node
-    run("kill", "-KILL", first)
-    container.child.wait()
+def has_everything(consul):
+    machine = consul.agents[0]
+    return machine.get(f"/v1/session/info/{consul.session}") and "db" in machine.get("/v1/agent/services")
 
 
-def test_a_service_moves_and_returns_with_its_sessions_and_the_units_bound_to_it(consul, machine):
-    session = eventually(lambda: machine.put("/v1/session/create"))["ID"]
-    consul.start_migration()
-    forth = [f"-retry-join={consul.serai.any_server().host}", "-join-token-file=/etc/agent.token"]
-    for flags, program in ((forth, "serai"), (["-back"], "consul")):
-        machine.run("rm", "-f", "/etc/calls")
-        assert f"consul.service runs /opt/bin/{program}" in machine.run("serai", "migrate", "node", *flags)
-        assert len(machine.run("cat", "/etc/calls").splitlines()) < 100
-        eventually(lambda: machine.run("systemctl", "is-active", "app"))
-        assert machine.get(f"/v1/session/info/{session}")
+def test_a_service_moves_and_returns_with_its_sessions_its_variables_and_the_units_bound_to_it(consul):
+    machine = consul.agents[0]
+    machine.write("/etc/systemd/system/app.service", APP)
+    machine.write("/etc/systemd/system/consul.service.d/slow.conf", "[Service]\nExecStartPre=/bin/sleep 0.5\n")
+    machine.write("/opt/systemctl", SLOW_SYSTEMCTL)
+    machine.shell("chmod +x /opt/systemctl; systemctl daemon-reload; systemctl start app")
+    forth = f"-retry-join={consul.serai.any_server().host} -join-token-file=agent.token"
+    for flags, program in ((forth, "serai"), ("-back", "consul"), (forth, "serai")):
+        said = machine.shell(f"rm -f calls; PATH=/opt:$PATH serai migrate node {flags}").stdout
+        assert f"consul.service runs /usr/bin/{program}" in said
+        assert int(machine.shell("wc -l <calls").stdout) < 100
+        eventually(lambda: machine.shell("systemctl is-active app"))
+        assert has_everything(consul)
+    assert "${ADDRESS}" in machine.shell("cat systemd/system/consul.service.d/zz-serai.conf").stdout
+
+
+def test_the_change_of_the_service_checks_first_and_returns_from_a_failure(consul):
+    machine = consul.agents[0]
+
+    def refusal():
+        return machine.shell("serai migrate service", check=False).stderr
+
+    assert "not finished" in refusal()
+    machine.shell("serai migrate finish -watch=0s -max-pause=20s")
+    assert "would stop with consul.service: app.service" in refusal()
+    machine.shell("sed -i s/BindsTo/Wants/ systemd/system/app.service; systemctl daemon-reload")
+    machine.write("/etc/systemd/system/serai.service.d/broken.conf", "[Service]\nExecStartPre=/bin/false\n")
+    assert "consul.service runs again" in refusal()
+    assert has_everything(consul)
+    machine.shell("rm systemd/system/serai.service.d/broken.conf")
+
+
+def test_the_machine_needs_nothing_of_consul_in_the_end(consul):
+    machine = consul.agents[0]
+    assert "serai.service runs the agent now" in machine.shell(PAGE.block("migrate service").code).stdout
+    assert "already" in machine.shell("serai migrate service").stdout
+    machine.shell("systemctl restart app")
+    assert machine.shell("pgrep -u consul", check=False).stdout == ""
+    machine.shell("systemctl stop consul; userdel consul; rm -r /opt/consul consul.d systemd/system/consul.service*")
+    assert has_everything(consul)
+    machine.kill()
+    machine.start()
+    assert "db" in machine.get("/v1/agent/services")
+    machine.shell("systemctl reload serai")
+    eventually(lambda: machine.dig("db.service.consul"))

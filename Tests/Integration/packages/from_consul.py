@@ -109,3 +109,17 @@ def test(package: pathlib.Path, forth: str, back: str) -> None:
         old.run("systemctl", "kill", "--kill-whom=main", "--signal=CONT", "consul")
         host.run("systemctl", "restart", "consul")
         same("web1" in host.serai("members"), True, "the service starts as Serai")
+        remove_consul(host)
+
+
+def remove_consul(host: Machine) -> None:
+    session = json.loads(ask(host, "session/create", "PUT"))["ID"]
+    host.write("/etc/systemd/system/app.service", DEPENDENT.replace("Requires", "Wants").replace("consul", "serai"))
+    host.run("systemctl", "daemon-reload")
+    host.serai("migrate", "service")
+    host.run("deluser", "consul")
+    host.run("sh", "-c", "rm -r /usr/local/bin/consul /etc/consul.d /var/lib/consul /etc/systemd/system/consul.*")
+    host.run("dpkg-reconfigure", "serai")
+    host.run("systemctl", "restart", "serai")
+    same(ask(host, f"kv/last?acquire={session}", "PUT"), "true", "the session goes on without Consul's files")
+    same("web1" in host.run("consul", "members", f"-http-addr={host.address}:8500"), True, "consul runs Serai")
