@@ -1,4 +1,4 @@
-# `make up` starts a cluster; CONTRIBUTING.md says which tests to run when. `make`, `up`, `mesh-demo` and `platform`
+# `make up` starts a cluster; docs/internals/testing.md says which tests to run when. `make`, `up`, `mesh-demo` and `platform`
 # use a debug build, which is quick to make. All else is optimized, because it measures something or has deadlines.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c

@@ -1,4 +1,4 @@
-"""The fixtures of all tests with real processes. CONTRIBUTING.md shows a test that uses them.
+"""The fixtures of all tests with real processes. docs/internals/testing.md shows a test that uses them.
 
 The tests of one file share a `cluster` for each setting. `SETTING` in a file replaces the setting of production.
 To change a fixture, a file defines one of that name.

@@ -37,7 +37,7 @@ def start(cluster, name, environment, provider=None):
     agent = cluster.agent()
     tofu = Tofu(cluster.folder / name, environment)
     block = provider or PAGE.block("required_providers")
-    tofu.write(block.replacing({"https://127.0.0.1:8501": agent.url, "/var/lib/serai/ca.pem": agent.ca_file}).code)
+    tofu.write(block.replacing({"https://127.0.0.1:8501": agent.url, "/run/serai/ca.pem": agent.ca_file}).code)
     tofu.init()
     return tofu
 
