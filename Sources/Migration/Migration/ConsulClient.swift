@@ -323,7 +323,8 @@ public final class ConsulClient: Sendable {
     private func refusal(_ method: String, _ target: String, _ status: Int, _ text: String) -> ConsulFailure {
         let said: String = Redaction.repeating(text, hiding: [self.access.token])
         return ConsulFailure(
-            "Consul answers \(method) \(target.prefix { $0 != "?" }) with \(status): \(said)", status: status)
+            "Consul answers \(method) \(target.prefix { $0 != "?" }) with \(status): \(said)"
+                + (status == 403 ? ". Give serai migrate start a valid management token" : ""), status: status)
     }
 
     func json(_ target: String) async throws(ConsulFailure) -> JSONValue { try await self.demand("GET", target).json }
@@ -361,7 +362,12 @@ public final class ConsulClient: Sendable {
     public func state(
         seeing: ((KVEntry) -> Void)? = nil, progress: @escaping @Sendable (Int) -> Void = { _ in }
     ) async throws(ConsulFailure) -> ConsulState {
-        let (answer, stream) = try await self.stream("/v1/snapshot", token: nil)
+        var (answer, stream): (PeerHTTPResponse, BodyStream?) = try await self.stream("/v1/snapshot", token: nil)
+        if answer.text.contains("cannot take snapshot now") {
+            // After a change of its servers, Consul needs one more entry. This one changes nothing: no key has the index 1.
+            try await self.demand("DELETE", "/v1/kv/serai-migration?cas=1")
+            (answer, stream) = try await self.stream("/v1/snapshot", token: nil)
+        }
         guard let stream else { throw self.refusal("GET", "/v1/snapshot", Int(answer.status), answer.text) }
         let content: BackupContent
         do {

@@ -73,11 +73,14 @@ public struct ConsulFacts: Sendable {
                 "/v1/agent/self")
             self.inspect(own, at: address, hasAccessControl: hasAccessControl)
         }
+        if hasAccessControl, let end = try await client.json("/v1/acl/token/self")[field: "ExpirationTime"].text {
+            self.remarks.append("The token for Consul expires at \(end), and the copy stops then")
+        }
         self.members = try await client.members()
         self.nodesOfSerai = try await client.json("/v1/health/state/any?filter=CheckID%3D%3D\(CatalogPlan.leaseCheck)")
             .elements.filter { $0.text("CheckID") == CatalogPlan.leaseCheck }.map { $0.text("Node") }
         let servers: Int = self.members.values.count(where: \.isServer)
-        if client.addresses.count < min(servers, 2) {
+        if client.addresses.count == 1, servers > 2 {
             self.remarks.append(
                 "Moved machines depend on this one address. Repeat -consul for each of the \(servers) servers")
         }

@@ -1,13 +1,17 @@
 import ClusterAPI
 import Diagnosis
+import Registry
 import Synchronization
 
 extension ServerMigration {
     /// This server's part of `serai doctor`. Only the leader knows the troubles of the copy.
     public var remarks: Remarks {
-        guard let view = self.cluster.currentView, let record = view.reading({ MigrationRecord(in: $0) }),
-            record.phase != .finished
-        else { return Remarks() }
+        guard let view = self.cluster.currentView, let record = view.reading({ MigrationRecord(in: $0) }) else {
+            return Remarks()
+        }
+        if record.phase == .finished {
+            return record.outcome?.copyAgeMilliseconds == nil ? Remarks() : Self.unmovedMachines(in: view.registry)
+        }
         var remarks: Remarks = .init(notes: [
             "A migration is under way: Consul owns the data until serai migrate finish."
         ])
@@ -28,5 +32,19 @@ extension ServerMigration {
                     command: "serai migrate status"))
         }
         return remarks
+    }
+
+    private static func unmovedMachines(in registry: Registry) -> Remarks {
+        let names: [String] = registry.allNodes().value.map(\.name).filter {
+            registry.check(CatalogPlan.gossipCheck, onNode: $0) != nil
+        }
+        if names.isEmpty { return Remarks() }
+        return Remarks(findings: [
+            Finding(
+                "migration-machines-left", .warning, subjects: names,
+                summary:
+                    "These machines still have Consul's agent, so nothing updates their health: \(listing(names)).",
+                remedy: "Run serai migrate node there, or deregister their nodes.", command: "serai members")
+        ])
     }
 }

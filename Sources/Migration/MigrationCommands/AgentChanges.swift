@@ -47,7 +47,9 @@ struct AgentChanges {
         }
         var listeners: [TLSListenerSettings?] = [consul.https, consul.xdsTLS]
         if isRunning, let port = consul.ports.grpc,
-            consul.grpcAddresses.contains(where: { Self.refusesPlainGRPC($0, port) })
+            consul.grpcAddresses.contains(where: {
+                Self.refusesPlainGRPC($0, port) ?? (consul.https != nil && consul.xdsTLS == nil)
+            })
         {
             if consul.ports.grpcTLS == nil {
                 self.overrides["ports"] = JSONValue(["grpc": .number("-1"), "grpc_tls": .number("\(port)")])
@@ -75,7 +77,8 @@ struct AgentChanges {
 
     /// Which settings give `ports.grpc` TLS depends on Consul's version, so this asks the port. Without TLS, it answers the
     /// preface of HTTP/2 with a SETTINGS frame (RFC 9113, 3.4).
-    private static func refusesPlainGRPC(_ host: String, _ port: Int) -> Bool {
+    /// - Returns: nil if the port is closed. The rule of the older versions applies then, which keeps TLS.
+    private static func refusesPlainGRPC(_ host: String, _ port: Int) -> Bool? {
         let near: String = host == "0.0.0.0" ? "127.0.0.1" : host == "::" ? "::1" : host
         let address: SocketAddress?
         if host.hasPrefix("unix://") {
@@ -83,15 +86,15 @@ struct AgentChanges {
         } else {
             address = try? SocketAddress(ipAddress: near, port: port)
         }
-        guard let address else { return false }
+        guard let address else { return nil }
         let file: Int32 = Glibc.socket(address.protocol.rawValue, Int32(SOCK_STREAM.rawValue), 0)
-        guard file >= 0 else { return false }
+        guard file >= 0 else { return nil }
         defer { _ = Glibc.close(file) }
         var limit: timeval = .init(tv_sec: 10, tv_usec: 0)
         for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
             _ = setsockopt(file, SOL_SOCKET, option, &limit, socklen_t(MemoryLayout<timeval>.size))
         }
-        guard address.withSockAddr({ Glibc.connect(file, $0, socklen_t($1)) }) == 0 else { return false }
+        guard address.withSockAddr({ Glibc.connect(file, $0, socklen_t($1)) }) == 0 else { return nil }
         let preface: [UInt8] = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
         _ = Glibc.send(file, preface, preface.count, Int32(MSG_NOSIGNAL))
         var head: [UInt8] = [0, 0, 0, 0]

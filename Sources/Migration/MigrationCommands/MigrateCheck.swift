@@ -90,10 +90,18 @@ struct MigrateCheck: AsyncParsableCommand {
             for problem in found.problems {
                 // A flag may give it. The move reads the flags, too.
                 if case .invalid("data_dir", _, _) = problem, found.dataDirectory.isEmpty { continue }
+                if case .invalid("advertise_addr", _, _) = problem, found.written(at: "advertise_addr") == nil {
+                    findings.report.remarks.add("\(problem), unless the agent has such a flag")
+                    continue
+                }
                 findings.obstacles.append(problem.description)
             }
             for warning in found.warnings { findings.report.remarks.add(warning) }
-            for loss in AgentChanges(found, isRunning: false).losses {
+            let changes: AgentChanges = .init(found, isRunning: false)
+            if changes.overrides["auto_encrypt"] != nil {
+                findings.report.remarks.add("The move sets auto_encrypt.use_mesh_ca, so HTTPS and gRPC keep their CA")
+            }
+            for loss in changes.losses {
                 findings.report.remarks.add("\(loss). The move needs -accept-tls-change")
             }
             if !found.warnings.isEmpty {

@@ -76,7 +76,8 @@ struct MigrateNode: AsyncParsableCommand {
         guard try await !self.isFinished(machine) else {
             throw CommandFailure("Error! \(name) can't go back: the migration is finished or being finished.")
         }
-        guard let move = try await machine.agent.asOwner({ try machine.folder.move() }) else {
+        let stored: ConsulFolder.Move? = try await machine.agent.asOwner { try machine.folder.move() }
+        guard let consul = self.goesBack ? stored?.program : machine.agent.program else {
             throw CommandFailure(
                 "Error! \(name) can't go back: it has not moved with migrate node, or the migration is finished.")
         }
@@ -86,10 +87,10 @@ struct MigrateNode: AsyncParsableCommand {
             throw unchanged(
                 "\(folder) can't be written, so Consul would lack the new registrations. Mend that, or add -force")
         }
-        guard try await machine.agent.canRun(move.program) else {
-            throw CommandFailure("Error! Consul's program \(move.program) is missing: install it again.")
+        guard try await machine.agent.canRun(consul) else {
+            throw CommandFailure("Error! Consul's program \(consul) is missing: install it again.")
         }
-        if self.goesBack { try Self.validate(machine.agent, with: move.program) }
+        if self.goesBack { try Self.validate(machine.agent, with: consul) }
         var supervisor: any Supervisor =
             if let unit = try SystemdUnit(of: machine.agent) {
                 try SystemdSupervisor(unit, running: machine.agent)
@@ -99,7 +100,7 @@ struct MigrateNode: AsyncParsableCommand {
         for number in [SIGINT, SIGTERM] { signal(number, SIG_IGN) }
         try await peer?.leave()
         let own: String = AgentProcess.link("/proc/self/exe") ?? "serai"
-        let (new, old): (String, String) = self.goesBack ? (move.program, machine.agent.program) : (own, move.program)
+        let (new, old): (String, String) = self.goesBack ? (consul, machine.agent.program) : (own, consul)
         do {
             let away: Int64 = try await self.swap(machine, &supervisor, to: new, isSerai: !self.goesBack)
             let text: String =
@@ -172,10 +173,13 @@ struct MigrateNode: AsyncParsableCommand {
         do {
             _ = try await machine.client.respond(.GET, "/v1/status/leader", query: [], body: nil, timeout: .seconds(15))
         } catch {
-            throw unchanged("this command can't reach its API, and could not tell whether Serai works: \(error)")
+            guard self.isForced else {
+                throw unchanged(
+                    "this command can't reach its API. Check -http-addr and -ca-file. If it waits for lost servers, add -force. "
+                        + "\(error)".prefix { $0 != "\n" })
+            }
         }
         try await self.demandStoredToken(machine)
-        let (member, servers) = try await self.gossip(machine)
         let program: String = AgentProcess.link("/proc/self/exe") ?? "serai"
         guard try await agent.canRun(program) else {
             throw unchanged("its user can't run \(program): install Serai in /usr/bin or /usr/local/bin")
@@ -189,9 +193,14 @@ struct MigrateNode: AsyncParsableCommand {
             try await Self.tryToJoin(configuration, isServer: consul.server)
         }
         var peer: ConsulPeer?
+        var move: ConsulFolder.Move?
         if !trial.news.isConsulLost {
+            let (member, servers): (GossipState, [GossipAddress]) = try await self.gossip(machine)
             try Self.demandCopy(trial.news, isServer: consul.server)
             guard !servers.isEmpty else { throw unchanged("Consul's gossip has no live server: see consul members") }
+            move = ConsulFolder.Move(
+                member: member, servers: servers.filter { $0 != member.address }, program: agent.program,
+                advertised: configuration.advertiseAddress)
             if consul.server {
                 peer = try await ConsulPeer(machine, token: token, replacements: consul.bootstrapExpect)
             }
@@ -213,10 +222,7 @@ struct MigrateNode: AsyncParsableCommand {
             let registrations: Registrations = try folder.registrations { unreadable.append($0) }
             if let first = unreadable.first { throw unchanged("Serai can't use a registration: \(first)") }
             let side: Side = try self.side(in: folder, consuls: registrations)
-            try folder.store(
-                ConsulFolder.Move(
-                    member: member, servers: servers.filter { $0 != member.address }, program: agent.program,
-                    advertised: configuration.advertiseAddress))
+            try folder.store(move)
             if side == .consul { folder.forgetTakeover() }
             guard trial.certificateFailure != nil else { return configuration }
             try folder.store(

@@ -129,9 +129,12 @@ struct MigrateService: AsyncParsableCommand {
         var lines: [String] = [
             "[Unit]", "ConditionPathExists=\(files.state)",
             "[Service]", "ExecStart=", "ExecStart=/usr/bin/serai agent \(SystemdUnit.quoted(files.arguments))",
-            // `serai validate` does not know the flags.
-            "ExecReload=", "ExecReload=/bin/sh -c 'kill -HUP $MAINPID'",
+            "ExecReload=",
         ]
+        // `serai validate` does not know the flags, without which the files may be incomplete.
+        let validation: [String] = ["/usr/bin/serai", "validate", "-quiet"] + files.moves.dropLast().map(\.to)
+        if (try? execute(validation)) != nil { lines.append("ExecReload=\(SystemdUnit.quoted(validation))") }
+        lines.append("ExecReload=/bin/sh -c 'kill -HUP $MAINPID'")
         if unit.name != packaged.name {
             try SystemdUnit.write(
                 try UserFiles.text(packaged.property("FragmentPath")), to: "/etc/systemd/system/\(unit.name)")

@@ -35,7 +35,7 @@ struct MigrateStart: AsyncParsableCommand {
         {
             _ = try await self.firstCopy(client, consulToken: request.access.token.exposed)
         }
-        _ = try await client.putMigration("", request, failing: "Error starting the migration")
+        _ = try await client.putMigration("", request, failing: "Error starting the migration at Serai")
         let status: MigrationStatus = try await self.firstCopy(client, consulToken: request.access.token.exposed)
         Output.line(
             self.api.format == .json

@@ -67,7 +67,7 @@ class Move:
         """Kills Serai's leader while writes are held."""
         leader = self.cluster.leader()
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            finished = pool.submit(self.type, "finish", self.consul.agents[0], PAGE.block("migrate finish"), {})
+            finished = pool.submit(self.type, "finish", self.consul.agents[0], PAGE.block("migrate finish\n"), {})
             while leader.get("/v1/internal/migration/phase")["Phase"] == "following" and not finished.done():
                 time.sleep(0.005)
             leader.kill()

@@ -99,3 +99,19 @@ def test_the_start_demands_the_limits_of_http(folder, limit):
         server.config["http_config"] = limit
         server.start()
         consul.start_migration()
+
+
+def test_a_quiet_consul_is_copied_after_a_change_of_its_servers(folder):
+    quiet = {"disable_coordinates": True, "autopilot": {"server_stabilization_time": "3s"}}
+    with (
+        Cluster(folder, OPEN, ALLOW) as cluster,
+        ConsulCluster(folder / "consul", cluster, agents=0, config=quiet) as consul,
+    ):
+        old, new = consul.servers[0], consul.node("new", "127.0.3.9", is_server=True)
+        del new.config["bootstrap_expect"]
+        consul.servers.append(new)
+        old.put("/v1/kv/serai-migration", "kept")
+        new.start()
+        eventually(old.voters, ["consul-1", "new"].__eq__, seconds=90)
+        consul.start_migration()
+        assert old.ask("/v1/kv/serai-migration?raw").text == "kept"

@@ -92,7 +92,7 @@ def test_the_copy_becomes_the_owner_with_sessions_that_can_end(cluster, consul):
     assert re.search(r"-consul-is-lost .* is \d+ s old", server.serai("migrate", "finish", check=False).stderr)
     assert "old at the finish" in server.serai(*command).stdout
     assert "lock/failed" not in server.get("/v1/kv/lock/?keys")
-    assert "migration" not in doctor(consul)
+    assert re.findall(r"migration-[a-z-]+", doctor(consul)) == ["migration-machines-left"]
 
     consul.move(other)
     eventually(lambda: other.get("/v1/kv/lock/?keys"), ["lock/kept"].__eq__, seconds=60)
@@ -100,3 +100,4 @@ def test_the_copy_becomes_the_owner_with_sessions_that_can_end(cluster, consul):
     assert all(after[field] == before[field] for field in ("ID", "TTL", "LockDelay", "Behavior", "NodeChecks"))
     eventually(lambda: [row["CheckID"] for row in other.get(f"/v1/health/node/{other}")], ["serfHealth"].__eq__)
     assert moved.put("/v1/kv/ours", "x") is True and moved.dig("db.service.consul") == [other.host]
+    assert "migration-" not in doctor(consul)

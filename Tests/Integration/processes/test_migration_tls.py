@@ -84,3 +84,15 @@ def test_a_port_loses_a_protection_only_with_consent(folder):
         assert "runs Serai now" in consul.move(machine, "-accept-tls-change").stdout
         machine.ca_file = authority
         assert eventually(lambda: certificate(machine, 8502))
+
+
+def test_a_machine_that_waits_for_the_certificate_of_a_lost_consul_can_move(folder):
+    with encrypted(folder, {"auto_encrypt": {"allow_tls": True}}) as consul:
+        machine = consul.agents[0]
+        consul.kill(consul.servers[0])
+        consul.kill(machine)
+        machine.start(wait=False)
+        consul.serai.any_server().serai("migrate", "finish", "-consul-is-lost")
+        assert "add -force" in consul.move(machine, check=False).stderr
+        consul.move(machine, "-force")
+        assert eventually(lambda: certificate(machine, 8502))
