@@ -1,6 +1,7 @@
 import Glibc
 
 /// Damaged forms of good inputs, for fuzzing a reader. `TEST_SEED` chooses them, and `FUZZ_FACTOR` multiplies their number.
+/// `count` is `scaled`, so a floor on the results must be, too.
 public struct Mutations: Sequence, IteratorProtocol {
     private let samples: [[UInt8]]
     private let words: [[UInt8]]
@@ -15,7 +16,7 @@ public struct Mutations: Sequence, IteratorProtocol {
     public init(of samples: [[UInt8]], words: [String] = [], count: Int) {
         self.samples = samples
         self.words = (words + ["-1", "99999999999999999999"]).map { Array($0.utf8) }
-        self.left = count * Self.factor
+        self.left = scaled(count) * Self.factor
         self.random = SeededGenerator(seed: Self.seed)
     }
 

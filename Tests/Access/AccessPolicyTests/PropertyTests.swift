@@ -60,7 +60,7 @@ private struct Reading {
         return AccessRules(rules)
     }
 
-    @Test("Every decision equals a plain reading of the rules", arguments: 1...20 as ClosedRange<UInt64>)
+    @Test("Every decision equals a plain reading of the rules", arguments: scaled(seeds: 1...20 as ClosedRange<UInt64>))
     func decisions(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         for _ in 0..<5 {

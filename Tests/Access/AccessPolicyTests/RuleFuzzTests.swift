@@ -25,6 +25,6 @@ struct RuleFuzzTests {
             read += 1
             #expect(try AccessRules(parsing: rules.text).text == rules.text, "\(text)")
         }
-        #expect(read > 100)
+        #expect(read > scaled(100))
     }
 }

@@ -47,7 +47,7 @@ struct SortedArray: Equatable {
 
 struct PersistentMapModelTests {
     /// Alternates between phases that mostly insert and phases that mostly remove, so that the tree gains and loses levels.
-    @Test(arguments: [UInt64(1), 2, 3, 4, 5, 6])
+    @Test(arguments: scaled(seeds: [UInt64(1), 2, 3, 4, 5, 6]))
     func agreesWithASortedArrayOverRandomChanges(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         var map = PersistentMap<Int, Int>()
@@ -89,7 +89,7 @@ struct PersistentMapModelTests {
             && map.first?.key == model.entries.first?.key && map.last?.key == model.entries.last?.key
     }
 
-    @Test(arguments: [UInt64(11), 12, 13])
+    @Test(arguments: scaled(seeds: [UInt64(11), 12, 13]))
     func scansVisitWhatLiesBetweenTheirBounds(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         var map = PersistentMap<Int, Int>()

@@ -4,7 +4,7 @@ import Testing
 import Units
 
 struct RangeRemovalTests {
-    @Test(arguments: 0..<40) func aRangeGoesAndCopiesKeepIt(seed: Int) {
+    @Test(arguments: scaled(seeds: 0..<40)) func aRangeGoesAndCopiesKeepIt(seed: Int) {
         var random = SeededGenerator(seed: UInt64(seed))
         let size: Int = [1, 33, 1025, 5000, 40_000][seed % 5]
         var map = PersistentMap<Int, Int>()

@@ -140,7 +140,9 @@ private struct Trial {
 }
 
 @Suite struct ClaimTests {
-    @Test(arguments: 0..<4 as Range<UInt64>) func noStrangerGetsOrChangesANodeThatLives(batch: UInt64) throws {
+    @Test(arguments: scaled(seeds: 0..<4 as Range<UInt64>)) func noStrangerGetsOrChangesANodeThatLives(batch: UInt64)
+        throws
+    {
         var (admissions, takeovers) = (0, 0)
         for seed in batch * 25..<batch * 25 + 25 {
             var trial = try Trial(seed: seed)

@@ -259,7 +259,7 @@ import Units
             CertificateVerifier(token: try JoinToken(role: .agent, secret: self.secret, now: start)),
         ]
         var generator = SeededGenerator(seed: 5)
-        for _ in 0..<3000 {
+        for _ in 0..<scaled(3000) {
             var bytes = credentials.certificateDER
             for _ in 0..<Int.random(in: 1...8, using: &generator) {
                 let position = Int.random(in: 0..<bytes.count, using: &generator)

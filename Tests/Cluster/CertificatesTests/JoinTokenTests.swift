@@ -150,7 +150,7 @@ import Units
 
     @Test func garbageIsRefusedWithoutATrap() {
         var generator = SeededGenerator(seed: 11)
-        for _ in 0..<20_000 {
+        for _ in 0..<scaled(20_000) {
             let count = Int.random(in: 0...200, using: &generator)
             let bytes = (0..<count).map { _ in UInt8.random(in: .min ... .max, using: &generator) }
             let prefix = ["", "serai-agent-1.", "serai-server-1."].randomElement(using: &generator) ?? ""

@@ -106,7 +106,7 @@ import Units
     @Test("three servers, long random walks with wiped disks and crashes: never two clusters, and in the end one")
     func threeServersBecomeOneCluster() {
         var founded = 0
-        for seed in 0..<3000 {
+        for seed in scaled(seeds: 0..<3000) {
             var random = SeededGenerator(seed: UInt64(seed))
             var world = BootstrapWorld(
                 servers: 3, wipes: Int.random(in: 0...4, using: &random), crashes: Int.random(in: 0...3, using: &random)
@@ -126,7 +126,7 @@ import Units
             }
             founded += world.founded
         }
-        #expect(founded >= 3000)
+        #expect(founded >= scaled(3000))
     }
 
     /// Chooses wipes and crashes less often than other events.

@@ -11,7 +11,7 @@ import Units
 @Suite struct RaftWireTests {
     @Test func everyMessageComesBackAsItWas() throws {
         var generator = SeededGenerator(seed: 1)
-        for _ in 0..<10_000 {
+        for _ in 0..<scaled(10_000) {
             let message = WireSamples.message(&generator)
             let bytes: [UInt8] = try RaftWire.encode(message).serializedBytes()
             #expect(try RaftWire.decode(PeerRaftMessage(serializedBytes: bytes)) == message)
@@ -23,7 +23,7 @@ import Units
     @Test func changedBytesNeverTrap() throws {
         var generator = SeededGenerator(seed: 2)
         var outcomes = (unreadable: 0, refused: 0, accepted: 0)
-        for _ in 0..<40_000 {
+        for _ in 0..<scaled(40_000) {
             var bytes: [UInt8] = try RaftWire.encode(WireSamples.message(&generator)).serializedBytes()
             for _ in 0..<Int.random(in: 1...4, using: &generator) where !bytes.isEmpty {
                 let position = Int.random(in: 0..<bytes.count, using: &generator)
@@ -48,9 +48,9 @@ import Units
             }
         }
         // The generator must produce all three results.
-        #expect(outcomes.unreadable > 1000)
-        #expect(outcomes.refused > 1000)
-        #expect(outcomes.accepted > 1000)
+        #expect(outcomes.unreadable > scaled(1000))
+        #expect(outcomes.refused > scaled(1000))
+        #expect(outcomes.accepted > scaled(1000))
     }
 
     /// Sets fields to values at which an increment could overflow.
@@ -223,7 +223,7 @@ import Units
         let frames = (1...50 as ClosedRange<UInt64>).map { self.frame($0, Int($0 * 13 % 400)) }
         var stream: [UInt8] = []
         for frame in frames { stream += try self.bytes(frame) + [0, 0, 0, 0] }
-        for round in 0..<100 {
+        for round in 0..<scaled(100) {
             var reader = FrameReader(limit: 4096)
             var found: [PeerFrame] = []
             var keepAlives = 0
@@ -246,7 +246,7 @@ import Units
 
     @Test func randomBytesAreFramesOrErrorsButNeverATrap() {
         var generator = SeededGenerator(seed: 6)
-        for _ in 0..<10_000 {
+        for _ in 0..<scaled(10_000) {
             var reader = FrameReader(limit: 1024)
             let count = Int.random(in: 0..<200, using: &generator)
             var bytes = (0..<count).map { _ in UInt8.random(in: .min ... .max, using: &generator) }

@@ -83,7 +83,7 @@ import Transport
     }
 
     @Test mutating func messagesAreWrittenAndReadAlike() throws {
-        for _ in 0..<3000 {
+        for _ in 0..<scaled(3000) {
             let (envelope, frame) = (self.envelope(), self.frame())
             let bytes: [UInt8] = try envelope.serializedBytes()
             #expect(envelope.wireBytes == bytes)
@@ -98,7 +98,7 @@ import Transport
 
     @Test mutating func changedBytesAreReadOrRefusedAlike() throws {
         var (read, refused) = (0, 0)
-        for _ in 0..<15_000 {
+        for _ in 0..<scaled(15_000) {
             let entry = self.changed(try self.envelope().serializedBytes())
             let envelope = try? entry.withUnsafeBytes { try LogEnvelope(wire: $0) }
             #expect(envelope == (try? LogEnvelope(serializedBytes: entry)), "\(entry.prefix(80))")
@@ -115,7 +115,7 @@ import Transport
             let theirs = try? PeerFrame(serializedBytes: bytes)
             #expect(ours == theirs || ours?.textFormatString() == theirs?.textFormatString(), "\(bytes.prefix(80))")
         }
-        #expect(read > 1000 && refused > 1000, "\(read) read, \(refused) refused")
+        #expect(read > scaled(1000) && refused > scaled(1000), "\(read) read, \(refused) refused")
     }
 
     @Test(arguments: [5, 20, 60]) func deepBatchesMeetTheSameLimit(depth: Int) throws {

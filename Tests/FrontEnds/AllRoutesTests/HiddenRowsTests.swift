@@ -80,7 +80,7 @@ enum HiddenRowsException: CaseIterable {
         #expect(reads.subtracting(shown).symmetricDifference(Self.withoutRows).sorted() == [])
     }
 
-    @Test("A change of hidden rows changes no answer", arguments: [1, 2] as [UInt64])
+    @Test("A change of hidden rows changes no answer", arguments: scaled(seeds: [1, 2] as [UInt64]))
     func hidden(seed: UInt64) async {
         // The roles get different worlds.
         let world = await HiddenRowsWorld(seed: Role.current == .server ? seed : seed + 2)

@@ -53,7 +53,9 @@ struct CacheTwinTests {
         return Caller(.token, rights: policies)
     }
 
-    @Test(arguments: 1...3 as ClosedRange<UInt64>) func randomQuestionsHaveTheSameAnswers(_ seed: UInt64) throws {
+    @Test(arguments: scaled(seeds: 1...3 as ClosedRange<UInt64>)) func randomQuestionsHaveTheSameAnswers(_ seed: UInt64)
+        throws
+    {
         var settings = try DNSSettings(datacenter: "dc1")
         let cached = DNSResponder(settings: settings)
         settings.answerCache = ByteCount(0)

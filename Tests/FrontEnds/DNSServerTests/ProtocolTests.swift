@@ -1,5 +1,6 @@
 import DNSCodec
 import DNSServer
+import TestSupport
 import Testing
 import Units
 
@@ -78,7 +79,7 @@ struct ProtocolTests {
         #expect(answer.responseCode == .serverFailure && answer.questions == query.questions)
     }
 
-    @Test(arguments: 0..<4)
+    @Test(arguments: scaled(seeds: 0..<4))
     func noPacketMakesTheResponderTrap(_ seed: Int) throws {
         var catalog = TestCatalog()
         try catalog.node("n1", "10.0.0.1")

@@ -19,8 +19,9 @@ import Testing
         "catalog/services?stale",
     ]
 
-    @Test(arguments: [1, 2] as [UInt64]) func listsAreTheSameWhileInstancesAndRightsChange(_ seed: UInt64) async throws
-    {
+    @Test(arguments: scaled(seeds: [1, 2] as [UInt64])) func listsAreTheSameWhileInstancesAndRightsChange(
+        _ seed: UInt64
+    ) async throws {
         let twins = [await TwinFixture(isFast: true), await TwinFixture(isFast: false)]
         for twin in twins {
             for (number, rules) in Self.rules.enumerated() {

@@ -68,7 +68,7 @@ import Units
 
     @Test(
         "The rights of a token don't depend on which tokens were used before, nor on earlier rights",
-        arguments: 1...20 as ClosedRange<UInt64>)
+        arguments: scaled(seeds: 1...20 as ClosedRange<UInt64>))
     func independence(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         var settings = AccessSettings()

@@ -71,7 +71,7 @@ import Testing
         var plain = 0
         for bytes in Mutations(of: Self.usual.map { Array(($0 + Self.next).utf8) }, words: Self.pieces, count: 5000)
         where try self.compare(bytes) { plain += 1 }
-        #expect(plain > 200)
+        #expect(plain > scaled(200))
     }
 
     @Test func headersBeyondTheLimitAreLeftToTheParser() throws {

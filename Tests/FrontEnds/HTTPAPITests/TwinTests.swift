@@ -127,7 +127,7 @@ import Units
         return [answers] + cluster.proposals[before...].map { String(decoding: $0.kvPut.value, as: UTF8.self) }
     }
 
-    @Test(.inOneRole("a connection reads alike on all nodes"), arguments: 1...5 as ClosedRange<UInt64>)
+    @Test(.inOneRole("a connection reads alike on all nodes"), arguments: scaled(seeds: 1...5 as ClosedRange<UInt64>))
     func requestsThatFollowEachOtherAreReadAlikeWithACutAtEveryByte(_ seed: UInt64) async throws {
         let (fast, usual) = try await self.openTwins()
         var requests = TwinRequests(seed: seed)
@@ -147,7 +147,7 @@ import Units
         let (fast, usual) = try await self.openTwins()
         var requests = TwinRequests(seed: 1)
         var refused = 0
-        for _ in 0..<200 {
+        for _ in 0..<scaled(200) {
             var bytes = Array(
                 (0..<3).map { _ in requests.spelling(isPlain: requests.random.chance(60)).text }.joined().utf8)
             requests.damage(&bytes)
@@ -159,7 +159,7 @@ import Units
                 try #require(try await self.outcome(fast, pieces) == expected, "\(pieces.count), \(cut): \(text)")
             }
         }
-        #expect(refused > 40 && refused < 180 && fast.counts[.plainRequest] > 150)
+        #expect(refused > scaled(40) && refused < scaled(180) && fast.counts[.plainRequest] > scaled(150))
     }
 
     // MARK: - What both ways must do

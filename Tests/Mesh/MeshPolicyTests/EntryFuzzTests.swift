@@ -34,7 +34,7 @@ struct EntryFuzzTests {
     func aDamagedEntryIsRefusedOrCanBeStoredAndShown(kind: ConfigEntry.Kind) throws {
         var (maker, random, read) = (RandomFields(kind: kind), SeededGenerator(seed: Mutations.seed), 0)
         let samples = (1...30).map { maker.entry(seed: $0).0 }
-        for _ in 0..<400 * Mutations.factor {
+        for _ in 0..<scaled(400) * Mutations.factor {
             let text = try self.damaged(random.pick(samples), &random).json
             guard let value = try? HCLDocument.parse(Array(text.utf8), syntax: .json, file: "entry") else { continue }
             guard let entry = try? ConfigEntry(unvalidated: value) else { continue }
@@ -44,6 +44,6 @@ struct EntryFuzzTests {
             #expect(stored.body == entry.body, "\(value.json)")
             _ = try HCLDocument.parse(stored.shown(), syntax: .json, file: "answer")
         }
-        #expect(read > 10)
+        #expect(read > scaled(10))
     }
 }

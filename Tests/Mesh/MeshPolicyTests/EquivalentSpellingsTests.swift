@@ -1,4 +1,5 @@
 import MeshPolicy
+import TestSupport
 import Testing
 import Units
 
@@ -187,7 +188,7 @@ struct EquivalentSpellingsTests {
     // MARK: - Random spellings
 
     /// Uses random paths in random spellings. If the plain path is denied, every spelling of it must be denied.
-    @Test(arguments: 1...10) func noDisguiseGetsPast(seed: UInt64) {
+    @Test(arguments: scaled(seeds: UInt64(1)...10)) func noDisguiseGetsPast(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         func roll(_ sides: Int) -> Int { random.below(sides) }
         func disguised(_ letter: Character) -> String {

@@ -1,4 +1,5 @@
 import MeshPolicy
+import TestSupport
 import Testing
 import Units
 
@@ -54,7 +55,7 @@ struct NormalizationTests {
     @Test func aNormalisedPathStaysAsItIs() throws {
         let pieces = ["/", "/", "..", ".", "%", "%2", "%2e", "%2F", "%5c", "4", "1", "a", "%41", "\\", "\"", "%25"]
         var random = SplitMix64(seed: 7)
-        for _ in 0..<20_000 {
+        for _ in 0..<scaled(20_000) {
             var path = "/"
             for _ in 0..<8 { path += pieces[random.below(pieces.count)] }
             let once = try #require(self.path(path))

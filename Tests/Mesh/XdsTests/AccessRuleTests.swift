@@ -2,6 +2,7 @@ import EnvoyProtocol
 import JSON
 import MeshPolicy
 import SwiftProtobuf
+import TestSupport
 import Testing
 import Units
 import Xds
@@ -93,7 +94,7 @@ struct AccessRuleTests {
     }
 
     /// Envoy must decide the same as `intention check`, `/authorize` and the built-in proxy.
-    @Test(arguments: 1...300) func envoyDecidesAsWeDo(seed: Int) throws {
+    @Test(arguments: scaled(seeds: 1...300)) func envoyDecidesAsWeDo(seed: Int) throws {
         var dice = SplitMix64(seed: UInt64(seed))
         let names = ["a", "b", "c", "d.e"]
         var intentions: [Intention] = []

@@ -1,5 +1,6 @@
 import EnvoyProtocol
 import MeshPolicy
+import TestSupport
 import Testing
 import Units
 import Xds
@@ -9,7 +10,7 @@ struct ConnectionGateTests {
         var random = SplitMix64(seed: 7)
         let names = ["a", "b", "c"]
         var (gates, allowed, versions) = ([String: ConnectionGate](), Set<String>(), [String]())
-        for _ in 0..<300 {
+        for _ in 0..<scaled(300) {
             let intentions = (names + ["*"]).compactMap { [allow($0), deny($0), nil].randomElement(using: &random)! }
             let rules = DestinationRules(intentions: intentions, fallback: .random(using: &random) ? .allow : .deny)
             var snapshot = sidecar(.tcp, rules)

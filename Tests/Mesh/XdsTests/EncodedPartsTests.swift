@@ -1,6 +1,7 @@
 import JSON
 import MeshPolicy
 import Registry
+import TestSupport
 import Testing
 import Units
 import Xds
@@ -59,7 +60,7 @@ struct EncodedPartsTests {
     @Test func partsOfOthersChangeNothing() throws {
         var random = SplitMix64(seed: 7)
         var known: [EncodedParts] = []
-        for _ in 0..<300 {
+        for _ in 0..<scaled(300) {
             let snapshot = try self.snapshot(&random)
             let parts = try EncodedParts(snapshot, after: known)
             #expect(self.versions(parts.all) == self.versions(try snapshot.resources()))

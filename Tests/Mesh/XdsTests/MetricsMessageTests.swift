@@ -52,6 +52,6 @@ struct MetricsMessageTests {
                 + self.family("cluster.outside~a.membership_change", value)
         }
         let mutations = Mutations(of: [self.message, extremes], words: ["cluster.", "outside~", "."], count: 20_000)
-        #expect(mutations.count { MetricsMessage($0) != nil } > 500)
+        #expect(mutations.count { MetricsMessage($0) != nil } > scaled(500))
     }
 }

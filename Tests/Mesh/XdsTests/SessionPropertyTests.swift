@@ -174,7 +174,7 @@ struct SessionPropertyTests {
     func afterAnyChangesALateEnvoyHoldsTheLastConfiguration(variant: AdsSession.Variant, withFlaws: Bool) throws {
         var refusals = 0
         let first = getenv("TEST_SEED").flatMap { UInt64(String(cString: $0)) } ?? 1
-        for seed in first..<first + 400 {
+        for seed in scaled(seeds: first..<first + 400) {
             var trial = Trial(seed: seed, variant)
             if let fault = try trial.run(withFlaws: withFlaws) {
                 Issue.record("seed \(seed): \(fault)\n\(trial.story.suffix(60).map { $0() }.joined(separator: "\n"))")
@@ -182,7 +182,7 @@ struct SessionPropertyTests {
             }
             refusals += trial.envoy.refusalCount
         }
-        #expect(withFlaws ? refusals > 300 : refusals == 0)
+        #expect(withFlaws ? refusals > scaled(300) : refusals == 0)
     }
 
     /// Each of these rare courses has once shown a fault.

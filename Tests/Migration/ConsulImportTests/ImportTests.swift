@@ -179,7 +179,7 @@ struct ImportTests {
     @Test func changedBytesAreRefusedOrGiveRowsThatARestoreTakes() throws {
         let whole = try self.bytes(Self.catalog + Self.mesh + Self.access)
         var (random, taken) = (SeededGenerator(seed: 3), 0)
-        for _ in 0..<3000 {
+        for _ in 0..<scaled(3000) {
             var bytes = whole
             for _ in 0...random.below(3) {
                 let place = random.below(bytes.count)
@@ -190,6 +190,6 @@ struct ImportTests {
             #expect(try Registry(encodedRows: registry.encodedRows(.restorable)).kvCount == registry.kvCount)
             taken += 1
         }
-        #expect((500..<2900).contains(taken))
+        #expect((scaled(500)..<scaled(2900)).contains(taken))
     }
 }

@@ -20,6 +20,6 @@ struct XMLFuzzTests {
             #expect(texts.joined().utf8.count <= 3 * bytes.count)
             found += texts.count
         }
-        #expect(found > 1000)
+        #expect(found > scaled(1000))
     }
 }

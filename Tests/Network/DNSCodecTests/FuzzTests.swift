@@ -1,4 +1,5 @@
 import DNSCodec
+import TestSupport
 import Testing
 import Units
 
@@ -24,7 +25,7 @@ struct FuzzTests {
         return true
     }
 
-    @Test(arguments: 0..<8)
+    @Test(arguments: scaled(seeds: 0..<8))
     func randomBytesNeverTrap(_ seed: Int) throws {
         var numbers = SplitMix64(seed: UInt64(seed))
         for _ in 0..<1500 {
@@ -37,7 +38,7 @@ struct FuzzTests {
         }
     }
 
-    @Test(arguments: 0..<8)
+    @Test(arguments: scaled(seeds: 0..<8))
     func mutatedMessagesNeverTrap(_ seed: Int) throws {
         var numbers = SplitMix64(seed: UInt64(1000 + seed))
         let samples = try [Samples.query.encoded(), Samples.everything.encoded(), Samples.large(count: 6).encoded()]
@@ -61,7 +62,7 @@ struct FuzzTests {
         #expect(understood > 50)
     }
 
-    @Test(arguments: 0..<4)
+    @Test(arguments: scaled(seeds: 0..<4))
     func randomMessagesSurviveTheRoundTripAtEveryLimit(_ seed: Int) throws {
         var numbers = SplitMix64(seed: UInt64(2000 + seed))
         for _ in 0..<200 {

@@ -142,7 +142,7 @@ private let untidyReplies: [(reply: String, expected: String)] = [
         #expect(ending(interim) == "too many 1xx informational responses")
     }
 
-    @Test("Where a reply is cut on its way changes nothing", arguments: 0..<20 as Range<UInt64>)
+    @Test("Where a reply is cut on its way changes nothing", arguments: scaled(seeds: 0..<20 as Range<UInt64>))
     func cuts(seed: UInt64) {
         var dice = SeededGenerator(seed: seed)
         for (reply, _) in untidyReplies {
@@ -156,7 +156,9 @@ private let untidyReplies: [(reply: String, expected: String)] = [
         }
     }
 
-    @Test("Replies with random faults are read or refused, cut or whole", arguments: 0..<20 as Range<UInt64>)
+    @Test(
+        "Replies with random faults are read or refused, cut or whole",
+        arguments: scaled(seeds: 0..<20 as Range<UInt64>))
     func faults(seed: UInt64) {
         var dice = SeededGenerator(seed: seed)
         let odd = Array("\r\n\r\n \t:;,0019afHTTP/1.1\0\u{7F}".utf8) + [0x80, 0xFF]

@@ -146,7 +146,9 @@ import Units
         #expect(rows.map(\.id) == Array(1...UInt64(rows.count)))
     }
 
-    @Test("The journal depends only on the log, not on when it is written or on restarts", arguments: 1...20)
+    @Test(
+        "The journal depends only on the log, not on when it is written or on restarts",
+        arguments: scaled(seeds: UInt64(1)...20))
     func isTheSameEverywhere(seed: UInt64) async throws {
         var random = SplitMix64(seed: seed)
         var log = try Log()

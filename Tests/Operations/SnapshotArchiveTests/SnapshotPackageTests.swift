@@ -85,7 +85,7 @@ struct SnapshotPackageTests {
                 whole += 1
             } catch is ClusterError {}
         }
-        #expect(whole > 10)
+        #expect(whole > scaled(10))
     }
 
     @Test func whatIsDamagedOrSomethingElseIsRefused() async throws {

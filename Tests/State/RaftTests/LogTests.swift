@@ -1,4 +1,5 @@
 import Raft
+import TestSupport
 import Testing
 import Units
 
@@ -44,7 +45,7 @@ import Units
     }
 
     @Test func anySequenceOfChangesLeavesTheLogAsTheModelHasIt() {
-        for seed in UInt64(1)...60 {
+        for seed in scaled(seeds: UInt64(1)...60) {
             var dice = Dice(seed: seed)
             var log = Log(restored: RestoredState())
             var model = Model()

@@ -1,4 +1,5 @@
 import Raft
+import TestSupport
 import Testing
 import Units
 
@@ -24,7 +25,7 @@ import Units
         var heard: [RaftNode.Role: Int] = [:]
         var traces: [TraceEvent] = []
         var applied: Int = 0
-        for seed in UInt64(1)...150 {
+        for seed in scaled(seeds: UInt64(1)...150) {
             var liar: Liar = Liar(seed: seed)
             for _ in 0..<300 {
                 let role: RaftNode.Role = liar.node.role
@@ -36,12 +37,12 @@ import Units
         }
         // A run with too few events would prove little.
         for role: RaftNode.Role in [.follower, .preCandidate, .candidate, .leader] {
-            #expect(heard[role, default: 0] > 500, "\(role)")
+            #expect(heard[role, default: 0] > scaled(500), "\(role)")
         }
-        #expect(applied > 500)
-        #expect(traces.count { if case .snapshotInstalled = $0 { true } else { false } } > 50)
-        #expect(traces.count { if case .snapshotSendStarted = $0 { true } else { false } } > 5)
-        #expect(traces.count { if case .configurationRolledBack = $0 { true } else { false } } > 5)
+        #expect(applied > scaled(500))
+        #expect(traces.count { if case .snapshotInstalled = $0 { true } else { false } } > scaled(50))
+        #expect(traces.count { if case .snapshotSendStarted = $0 { true } else { false } } >= scaled(6))
+        #expect(traces.count { if case .configurationRolledBack = $0 { true } else { false } } >= scaled(6))
     }
 }
 

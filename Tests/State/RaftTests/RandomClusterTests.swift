@@ -1,4 +1,5 @@
 import Raft
+import TestSupport
 import Testing
 import Units
 
@@ -27,7 +28,7 @@ import Units
         var reads = 0
         var installs = 0
         var changes = 0
-        for seed in UInt64(1)...8 {
+        for seed in scaled(seeds: UInt64(1)...8) {
             let harness = Self.run(seed)
             #expect(harness.violations.isEmpty, "seed \(seed): \(harness.violations.first ?? "")")
             harness.heal()
@@ -44,10 +45,10 @@ import Units
             changes += harness.membershipChanges
         }
         // A run with too few events would prove little.
-        #expect(commits > 2000)
-        #expect(elections > 16)
-        #expect(reads > 600)
-        #expect(installs > 2)
-        #expect(changes > 2)
+        #expect(commits > scaled(2000))
+        #expect(elections > scaled(16))
+        #expect(reads > scaled(600))
+        #expect(installs >= scaled(3))
+        #expect(changes >= scaled(3))
     }
 }

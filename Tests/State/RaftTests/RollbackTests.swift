@@ -1,4 +1,5 @@
 import Raft
+import TestSupport
 import Testing
 import Units
 
@@ -53,7 +54,7 @@ import Units
     }
 
     @Test(arguments: [false, true]) func twoPastsAreNoticedAndNeverMixed(isRolledBack: Bool) {
-        for seed in UInt64(1)...300 {
+        for seed in scaled(seeds: UInt64(1)...300) {
             var dice = Dice(seed: seed)
             let (stage, fork, committed) = self.split(&dice, isRolledBack: isRolledBack)
             let (before, done) = (stage.disks[1]?.entries, self.meet(stage))

@@ -1,4 +1,5 @@
 import Raft
+import TestSupport
 import Testing
 import Units
 
@@ -32,7 +33,7 @@ struct SlowDiskTests {
 
     @Test(arguments: [UInt64(600), 2000], [3, 5])
     func slowDisksElectAnotherLeader(sync: UInt64, servers: Int) throws {
-        for seed: UInt64 in 1...10 {
+        for seed in scaled(seeds: UInt64(1)...10) {
             let (harness, leader) = try self.cluster(seed: seed, servers: servers)
             for id in harness.ids { harness.syncTimes[id] = sync }
             harness.run(milliseconds: 5000)
@@ -42,7 +43,7 @@ struct SlowDiskTests {
     }
 
     @Test func aFastCandidateWaitsLongerForSlowVoters() throws {
-        for seed: UInt64 in 1...10 {
+        for seed in scaled(seeds: UInt64(1)...10) {
             let (harness, leader) = try self.cluster(seed: seed, servers: 3)
             harness.syncTimes[try #require(harness.ids.first { $0 != leader })] = 2000
             harness.servers[leader]?.group = 1

@@ -145,7 +145,7 @@ private func place(_ x: Double, _ y: Double = 0, height: Double = 0, adjustment:
         }
     }
 
-    @Test(arguments: 1...5) func distancesComeToFitTheRoundTrips(_ seed: UInt64) {
+    @Test(arguments: scaled(seeds: UInt64(1)...5)) func distancesComeToFitTheRoundTrips(_ seed: UInt64) {
         var network = Network(count: 20, seed: seed)
         network.pass(rounds: 3)
         #expect(network.errors.median < 0.2)
@@ -153,7 +153,7 @@ private func place(_ x: Double, _ y: Double = 0, height: Double = 0, adjustment:
         #expect(network.errors.median < 0.05 && network.errors.ninth < 0.15)
     }
 
-    @Test(arguments: 1...5) func threeServersAreEnoughForNodesThatNeverMeet(_ seed: UInt64) {
+    @Test(arguments: scaled(seeds: UInt64(1)...5)) func threeServersAreEnoughForNodesThatNeverMeet(_ seed: UInt64) {
         var network = Network(count: 20, seed: seed)
         network.pass(rounds: 60, servers: 3)
         #expect(network.errors.median < 0.25)

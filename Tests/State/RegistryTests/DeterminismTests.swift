@@ -9,7 +9,7 @@ import Units
 struct DeterminismTests {
     /// Compares three servers: one applies the log directly, one applies it after encoding and decoding, and one is
     /// regularly restored from its rows.
-    @Test(arguments: [UInt64(1), 2, 3, 4])
+    @Test(arguments: scaled(seeds: [UInt64(1), 2, 3, 4]))
     func serversThatApplyTheSameLogAreEqual(seed: UInt64) throws {
         var generator = CommandGenerator(seed: seed)
         var world = World()
@@ -41,7 +41,7 @@ struct DeterminismTests {
         #expect(world.registry.latestRememberedHash?.hash == restarted.latestRememberedHash?.hash)
     }
 
-    @Test(arguments: [UInt64(11), 12, 13])
+    @Test(arguments: scaled(seeds: [UInt64(11), 12, 13]))
     func theHashesKeptByApplyAreThoseMadeFromScratch(seed: UInt64) throws {
         var generator = CommandGenerator(seed: seed)
         var world = World()
@@ -53,7 +53,7 @@ struct DeterminismTests {
         #expect(world.registry.hashes == world.registry.recomputedHashes())
     }
 
-    @Test(arguments: [UInt64(21), 22])
+    @Test(arguments: scaled(seeds: [UInt64(21), 22]))
     func aSnapshotIsUntouchedByWhatIsAppliedLater(seed: UInt64) throws {
         var generator = CommandGenerator(seed: seed)
         var world = World()

@@ -95,13 +95,13 @@ struct InvariantTests {
 
     // MARK: - Outside input
 
-    @Test(arguments: UInt64(1)...6)
+    @Test(arguments: scaled(seeds: UInt64(1)...6))
     func oddCommandsReachNoAssertion(seed: UInt64) throws {
         var (world, generator) = (World(), CommandGenerator(seed: seed, isOdd: true))
         for _ in 0..<30 { try self.run(100, &world, &generator) }
     }
 
-    @Test(arguments: UInt64(11)...16)
+    @Test(arguments: scaled(seeds: UInt64(11)...16))
     func aBackupWithRowsThatDoNotFitTogetherIsRestoredAndReachesNoAssertion(seed: UInt64) throws {
         var (world, generator) = (World(), CommandGenerator(seed: seed, isOdd: true))
         for _ in 0..<25 {
@@ -110,7 +110,7 @@ struct InvariantTests {
         }
     }
 
-    @Test(arguments: UInt64(21)...26)
+    @Test(arguments: scaled(seeds: UInt64(21)...26))
     func aSnapshotHasAFlawOrReachesNoAssertion(seed: UInt64) throws {
         var (world, generator) = (World(), CommandGenerator(seed: seed, isOdd: true))
         var (flawed, used) = (0, 0)
@@ -128,7 +128,7 @@ struct InvariantTests {
     }
 
     /// The view gets differences of all topics and from any earlier part, and some have a changed byte.
-    @Test(arguments: UInt64(31)...34)
+    @Test(arguments: scaled(seeds: UInt64(31)...34))
     func wrongDifferencesReachNoAssertionOfAView(seed: UInt64) throws {
         var (world, generator) = (World(), CommandGenerator(seed: seed, isOdd: true))
         var view = PartialRegistry()

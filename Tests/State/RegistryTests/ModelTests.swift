@@ -5,7 +5,7 @@ import Testing
 import Units
 
 struct ModelTests {
-    @Test(arguments: [UInt64(1), 2, 3, 4, 5])
+    @Test(arguments: scaled(seeds: [UInt64(1), 2, 3, 4, 5]))
     func keysLocksAndSessionsAgreeWithANaiveModel(seed: UInt64) throws {
         var generator = CommandGenerator(seed: seed)
         var world = World()

@@ -20,7 +20,7 @@ struct PartTests {
         // The state of each view, and the part from which it was created.
         var views = Self.topics.map { _ in PartialRegistry() }
         var parts = [RegistryPart?](repeating: nil, count: views.count)
-        for _ in 0..<1500 {
+        for _ in 0..<scaled(1500) {
             if generator.random.chance(10) { world.pass(seconds: UInt64(generator.random.below(400))) }
             try world.apply(generator.envelope(world))
             let chosen = generator.random.below(views.count)
@@ -77,7 +77,7 @@ struct PartTests {
     func noChangeEscapesTheWatch(seed: UInt64) throws {
         var generator = CommandGenerator(seed: seed)
         var world = World()
-        for _ in 0..<1500 {
+        for _ in 0..<scaled(1500) {
             if generator.random.chance(10) { world.pass(seconds: UInt64(generator.random.below(400))) }
             let before = world.registry
             let applied = try world.apply(generator.envelope(world))

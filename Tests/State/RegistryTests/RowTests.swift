@@ -150,7 +150,7 @@ struct RowTests {
         var random = SeededGenerator(seed: seed)
         let bytes = try Self.full().registry.encodedRows()
         var errors = 0
-        for _ in 0..<1500 {
+        for _ in 0..<scaled(1500) {
             var damaged = bytes
             for _ in 0...random.below(3) {
                 let position = 8 + random.below(bytes.count - 8)
@@ -167,7 +167,7 @@ struct RowTests {
                 errors += 1
             }
         }
-        #expect(errors > 500)
+        #expect(errors > scaled(500))
     }
 
     @Test func rowsThatCannotBeAreRefused() {

@@ -2,6 +2,7 @@ import FoundationEssentials
 import Protocol
 import Registry
 import SwiftProtobuf
+import TestSupport
 import Testing
 import Units
 
@@ -73,7 +74,7 @@ struct SessionCheckTests {
     }
 
     /// The second world forgets its secondary indexes before each step, like a server that starts from a snapshot.
-    @Test(arguments: UInt64(1)...20) func noCheckPassesWithoutItsSession(seed: UInt64) throws {
+    @Test(arguments: scaled(seeds: UInt64(1)...20)) func noCheckPassesWithoutItsSession(seed: UInt64) throws {
         var dice = SplitMix64(seed: seed)
         var (world, restarted) = (try self.world(), try self.world())
         for _ in 0..<300 {

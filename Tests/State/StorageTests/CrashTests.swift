@@ -1,6 +1,7 @@
 import FaultDisk
 import Raft
 import Storage
+import TestSupport
 import Testing
 import Units
 
@@ -47,7 +48,7 @@ import Units
         settings.checkpointPages = 24
         let log = try LogStorage(directory: "/n1", settings: settings, fileSystem: disk)
         _ = try log.recover(snapshot: nil)
-        for number in 0..<200 {
+        for number in 0..<scaled(200) {
             var (step, after) = script.next(model)
             if let snapshot = try snapshot(for: step, in: log) {
                 model.snapshot = snapshot
@@ -69,7 +70,7 @@ import Units
         }
         #expect(complaints.isEmpty, "\(complaints.count) of \(points): \(complaints.prefix(3))")
         // The test would prove nothing without enough crash points.
-        #expect(points > 800)
+        #expect(points > scaled(800))
     }
 
     @Test func aCrashWhileTheDirectoryIsMadeLeavesAFreshOneOrAWholeOne() throws {
@@ -79,7 +80,7 @@ import Units
         try disk.observing {
             points += 1
             for mode in FaultDisk.Crash.allCases {
-                for seed in 0..<8 {
+                for seed in scaled(seeds: 0..<8) {
                     let crashed = disk.crashedCopy(name: freshDiskName(), seed: UInt64(points * 8 + seed), mode)
                     if let text = complaint(crashed, mode, before: ModelLog(), after: ModelLog()) {
                         complaints.append("point \(points), \(mode): \(text)")
@@ -144,15 +145,15 @@ import Units
     }
 
     @Test func everyFailedWriteIsFatalAndNothingAcknowledgedIsLost() throws {
-        let (cases, complaints) = try sweepFailures(steps: 200, seed: 5) { $0.failWrite(nth: $1) }
+        let (cases, complaints) = try sweepFailures(steps: scaled(200), seed: 5) { $0.failWrite(nth: $1) }
         #expect(complaints.isEmpty, "\(complaints.count) of \(cases): \(complaints.prefix(3))")
-        #expect(cases > 600)
+        #expect(cases > scaled(600))
     }
 
     @Test func everyFailedSyncIsFatalAndNothingAcknowledgedIsLost() throws {
-        let (cases, complaints) = try sweepFailures(steps: 200, seed: 6) { $0.failSync(nth: $1) }
+        let (cases, complaints) = try sweepFailures(steps: scaled(200), seed: 6) { $0.failSync(nth: $1) }
         #expect(complaints.isEmpty, "\(complaints.count) of \(cases): \(complaints.prefix(3))")
-        #expect(cases > 150)
+        #expect(cases > scaled(150))
     }
 
     @Test func aFailedSyncMayComeBackFromTheDeadButOnlyAsItWasWritten() throws {

@@ -1,6 +1,7 @@
 import FaultDisk
 import Raft
 import Storage
+import TestSupport
 import Testing
 import Units
 
@@ -46,7 +47,7 @@ import Units
         try disk.observing {
             points += 1
             for mode in FaultDisk.Crash.allCases {
-                for seed in points * 4..<points * 4 + 4 {
+                for seed in scaled(seeds: points * 4..<points * 4 + 4) {
                     do {
                         let (found, recovery) = try open(disk.crashedCopy(name: freshDiskName(), seed: seed, mode))
                         if found.lastIndex >= acknowledged, recovery.findings.isEmpty { continue }

@@ -1,6 +1,7 @@
 import FaultDisk
 import Raft
 import Storage
+import TestSupport
 import Testing
 import Units
 
@@ -317,7 +318,9 @@ import Units
 
     /// With any number of flipped bits, and without the write-ahead log, a server must report that it lost its log, and
     /// must start.
-    @Test(arguments: 1...60) func aDatabaseFullOfFlippedBitsIsPutAsideOrMended(seed: UInt64) throws {
+    @Test(arguments: scaled(seeds: UInt64(1)...60)) func aDatabaseFullOfFlippedBitsIsPutAsideOrMended(seed: UInt64)
+        throws
+    {
         let disk = try self.disk(checkpointed: true)
         try? disk.remove("/n1/raft.db-wal")
         let size = try #require(try disk.size("/n1/raft.db"))

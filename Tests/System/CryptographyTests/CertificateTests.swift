@@ -154,7 +154,7 @@ private func certificate(
         let request = try CertificateRequest(
             subject: made.subject, key: .generate(), extensions: [.names([.uri("spiffe://a/b")])])
         var generator = SeededGenerator(seed: 7)
-        for _ in 0..<10_000 {
+        for _ in 0..<scaled(10_000) {
             var bytes = Bool.random(using: &generator) ? made.der : request.der
             for _ in 0..<Int.random(in: 1...4, using: &generator) {
                 let position = Int.random(in: bytes.indices, using: &generator)

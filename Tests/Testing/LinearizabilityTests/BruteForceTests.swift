@@ -1,4 +1,5 @@
 import Linearizability
+import TestSupport
 import Testing
 import Units
 
@@ -67,7 +68,7 @@ private func bruteForce<Model: SequentialModel>(
         #expect(legal > 1_000 && illegal > 1_000)
     }
 
-    @Test(arguments: 0..<20 as Range<UInt64>)
+    @Test(arguments: scaled(seeds: 0..<20 as Range<UInt64>))
     func theCheckerAgreesWithBruteForceOnSampledRegisterHistories(_ seed: UInt64) {
         var dice = SplitMix64(seed: seed &* 7_919 &+ 1)
         let checker = LinearizabilityChecker(model: KVRegister())
@@ -100,7 +101,7 @@ private func bruteForce<Model: SequentialModel>(
         #expect(legal > 10 && legal < 390)
     }
 
-    @Test(arguments: 0..<10 as Range<UInt64>)
+    @Test(arguments: scaled(seeds: 0..<10 as Range<UInt64>))
     func theCheckerAgreesWithBruteForceOnSampledSetHistories(_ seed: UInt64) {
         var dice = SplitMix64(seed: seed &* 104_729 &+ 3)
         let checker = LinearizabilityChecker(model: AppendSet())
@@ -120,7 +121,7 @@ private func bruteForce<Model: SequentialModel>(
         }
     }
 
-    @Test(arguments: 0..<10 as Range<UInt64>)
+    @Test(arguments: scaled(seeds: 0..<10 as Range<UInt64>))
     func theCheckerAgreesWithBruteForceOnSampledLockHistories(_ seed: UInt64) {
         var dice = SplitMix64(seed: seed &* 1_299_709 &+ 7)
         let checker = LinearizabilityChecker(model: FencedLock())

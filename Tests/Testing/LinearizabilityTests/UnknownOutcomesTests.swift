@@ -1,4 +1,5 @@
 import Linearizability
+import TestSupport
 import Testing
 import Units
 
@@ -92,14 +93,14 @@ private struct BadDay {
 }
 
 @Suite struct UnknownOutcomesTests {
-    @Test(arguments: 1...20 as ClosedRange<UInt64>)
+    @Test(arguments: scaled(seeds: 1...20 as ClosedRange<UInt64>))
     func aLegalHistoryWithDozensOfUnknownOutcomesIsJudged(_ seed: UInt64) {
         let history = BadDay(seed: seed, operations: 700).history
         #expect(history.count { $0.returned == nil } > 50)
         #expect(LinearizabilityChecker(model: KVRegister()).check(history) == .linearizable)
     }
 
-    @Test(arguments: 1...20 as ClosedRange<UInt64>)
+    @Test(arguments: scaled(seeds: 1...20 as ClosedRange<UInt64>))
     func oneLostWriteAmongDozensOfUnknownOutcomesIsFound(_ seed: UInt64) {
         var history = BadDay(seed: seed, operations: 350).history
         // Removes an acknowledged write that was read later, as if nobody had requested it.

@@ -1,17 +1,18 @@
 import Simulation
+import TestSupport
 import Testing
 
 @Suite struct PastTests {
     @Test func serversSurviveDisksThatGoBack() {
         var total = Tally()
-        for seed in UInt64(1)...40 {
+        for seed in scaled(seeds: UInt64(1)...40) {
             let report = Simulation.run(seed: seed, level: 4, traceCapacity: 1)
             #expect(report.outcome == .pass, "seed \(seed): \(report.outcome)")
             total.add(report.tally)
         }
         for (fault, count) in zip(SwarmOptions.Fault.allCases, total.faults)
         where SwarmOptions.Fault.onlyLevelFour.contains(fault) {
-            #expect(count > 0, "\(fault) never happened")
+            #expect(count >= scaled(1), "\(fault) never happened")
         }
     }
 
@@ -22,7 +23,7 @@ import Testing
     }
 
     @Test func aSeedPlaysTheSameTwice() {
-        for seed in UInt64(1)...4 {
+        for seed in scaled(seeds: UInt64(1)...4) {
             #expect(Simulation.run(seed: seed, level: 4).traceHash == Simulation.run(seed: seed, level: 4).traceHash)
         }
     }

@@ -1,13 +1,14 @@
 import Raft
 import RaftInvariants
 import Simulation
+import TestSupport
 import Testing
 
 @Suite struct SimulationTests {
     /// Short runs of everything. The program `simulate` runs campaigns with thousands of seeds.
     @Test(arguments: 0..<10 as Range<UInt64>)
     func clustersSurviveTheirSeedsAtLevelZero(_ stretch: UInt64) {
-        for seed in (1 + stretch * 15)..<(16 + stretch * 15) {
+        for seed in scaled(seeds: (1 + stretch * 15)..<(16 + stretch * 15)) {
             let report = Simulation.run(seed: seed, level: 0, traceCapacity: 60)
             #expect(
                 !report.outcome.isViolation, "seed \(seed): \(report.outcome)\n\(report.trace.joined(separator: "\n"))")
@@ -19,7 +20,7 @@ import Testing
     }
 
     @Test func aSeedPlaysTheSameTwice() {
-        for seed in 1_000..<1_020 as Range<UInt64> {
+        for seed in scaled(seeds: 1_000..<1_020 as Range<UInt64>) {
             let first = Simulation.run(seed: seed, level: 0)
             let second = Simulation.run(seed: seed, level: 0)
             #expect(first.traceHash == second.traceHash)
@@ -29,12 +30,13 @@ import Testing
     }
 
     @Test func seedsPlayDifferently() {
-        let hashes = Set((1..<20 as Range<UInt64>).map { Simulation.run(seed: $0, level: 0).traceHash })
-        #expect(hashes.count == 19)
+        let seeds = UInt64(1)...UInt64(max(2, scaled(19)))
+        let hashes = Set(seeds.map { Simulation.run(seed: $0, level: 0).traceHash })
+        #expect(hashes.count == seeds.count)
     }
 
     @Test func theCanaryIsReported() {
-        for seed in [50, 100, 150] as [UInt64] {
+        for seed in scaled(seeds: [50, 100, 150] as [UInt64]) {
             #expect(Simulation.isCanary(seed))
             let report = Simulation.run(seed: seed, level: 0, canary: true)
             guard case .safety(let finding) = report.outcome else {
@@ -74,7 +76,7 @@ import Testing
         options.tailChance = 0.03
         options.tailDelay = 60 * SwarmOptions.second
         options.isOrdered = true
-        for seed in 1...5 as ClosedRange<UInt64> {
+        for seed in scaled(seeds: 1...5 as ClosedRange<UInt64>) {
             let report = Simulation.run(seed: seed, level: 0, options: options)
             #expect(!report.outcome.isViolation, "seed \(seed): \(report.outcome)")
         }
@@ -105,9 +107,9 @@ import Testing
         #expect(report.tally.crashes > 3)
     }
 
-    @Test(arguments: 0..<4 as Range<UInt64>)
+    @Test(arguments: scaled(seeds: 0..<4 as Range<UInt64>))
     func clustersSurviveTheirSeedsAtLevelTwo(_ stretch: UInt64) {
-        for seed in (1 + stretch * 3)..<(4 + stretch * 3) {
+        for seed in scaled(seeds: (1 + stretch * 3)..<(4 + stretch * 3)) {
             let report = Simulation.run(seed: seed, level: 2, traceCapacity: 60)
             #expect(
                 !report.outcome.isViolation, "seed \(seed): \(report.outcome)\n\(report.trace.joined(separator: "\n"))")
@@ -115,7 +117,7 @@ import Testing
     }
 
     @Test func atLevelTwoASeedPlaysTheSameTwiceTasksAndAll() {
-        for seed in 1_000..<1_004 as Range<UInt64> {
+        for seed in scaled(seeds: 1_000..<1_004 as Range<UInt64>) {
             let first = Simulation.run(seed: seed, level: 2)
             let second = Simulation.run(seed: seed, level: 2)
             #expect(first.traceHash == second.traceHash)
@@ -150,14 +152,14 @@ import Testing
 
     @Test func atLevelThreeAgentsSurviveEveryKindOfTheirFaults() {
         var total = Tally()
-        for seed in 1...12 as ClosedRange<UInt64> {
+        for seed in scaled(seeds: 1...12 as ClosedRange<UInt64>) {
             let report = Simulation.run(seed: seed, level: 3, traceCapacity: 60)
             #expect(report.outcome == .pass, "seed \(seed): \(report.outcome)")
             total.add(report.tally)
         }
         for (fault, count) in zip(SwarmOptions.Fault.allCases, total.faults)
         where SwarmOptions.Fault.onlyLevelThree.contains(fault) {
-            #expect(count > 0, "\(fault) never happened")
+            #expect(count >= scaled(1), "\(fault) never happened")
         }
     }
 
@@ -167,7 +169,7 @@ import Testing
     }
 
     @Test func atLevelThreeASeedPlaysTheSameTwice() {
-        for seed in 1_000..<1_003 as Range<UInt64> {
+        for seed in scaled(seeds: 1_000..<1_003 as Range<UInt64>) {
             let (first, second) = (Simulation.run(seed: seed, level: 3), Simulation.run(seed: seed, level: 3))
             #expect(first.traceHash == second.traceHash && first.tally == second.tally)
         }
@@ -175,14 +177,14 @@ import Testing
 
     @Test func everyFaultIsDrawnAndInstalledBySomeSeed() {
         var total = Tally()
-        for seed in 2_000..<2_080 as Range<UInt64> {
+        for seed in scaled(seeds: 2_000..<2_080 as Range<UInt64>) {
             total.add(Simulation.run(seed: seed, level: 0, traceCapacity: 1).tally)
         }
         for (fault, count) in zip(SwarmOptions.Fault.allCases, total.faults)
         where !(SwarmOptions.Fault.onlyLevelOne + SwarmOptions.Fault.aboveLevelTwo).contains(fault) {
-            #expect(count > 0, "\(fault) never happened")
+            #expect(count >= scaled(1), "\(fault) never happened")
         }
-        #expect(total.snapshotsInstalled > 0 && total.membershipChanges > 0 && total.transfers > 0)
+        #expect(min(total.snapshotsInstalled, total.membershipChanges, total.transfers) >= scaled(1))
     }
 
     @Test func optionsAreAFunctionOfTheSeed() {

@@ -26,10 +26,10 @@ struct RowRightsPropertyTests {
 
         func expect(_ floors: [String: Int]) {
             for (kind, floor) in floors {
-                #expect(self.changing[kind] ?? 0 >= floor, "\(kind): \(self)")
-                #expect(self.refused[kind] ?? 0 >= floor, "\(kind): \(self)")
+                #expect(self.changing[kind] ?? 0 >= scaled(floor), "\(kind): \(self)")
+                #expect(self.refused[kind] ?? 0 >= scaled(floor), "\(kind): \(self)")
             }
-            #expect(self.caught >= 30)
+            #expect(self.caught >= scaled(30))
         }
     }
 
@@ -45,7 +45,7 @@ struct RowRightsPropertyTests {
     @Test("A write to the cluster changes only rows that its token may write")
     func cluster() async throws {
         var tally = Tally()
-        for seed in 1...4 as ClosedRange<UInt64> {
+        for seed in scaled(seeds: 1...4 as ClosedRange<UInt64>) {
             let fixture = try await AgentFixture()
             await fixture.agent.stop()
             var writes = RandomWrites(seed: seed)
@@ -83,7 +83,7 @@ struct RowRightsPropertyTests {
     @Test("The same holds while earlier writes are still under way")
     func races() async throws {
         var lateRefusals = 0
-        for seed in 5...8 as ClosedRange<UInt64> {
+        for seed in scaled(seeds: 5...8 as ClosedRange<UInt64>) {
             let fixture = try await AgentFixture()
             await fixture.agent.stop()
             let cluster = fixture.link.cluster
@@ -108,7 +108,7 @@ struct RowRightsPropertyTests {
             }
             lateRefusals += cluster.lateRefusals
         }
-        #expect(lateRefusals >= 5)
+        #expect(lateRefusals >= scaled(5))
     }
 
     /// Rows on the agent's node that it has not registered.
@@ -122,7 +122,7 @@ struct RowRightsPropertyTests {
         arguments: [false, true])
     func agent(isServer: Bool) async throws {
         var tally = Tally()
-        for seed in 1...5 as ClosedRange<UInt64> {
+        for seed in scaled(seeds: 1...5 as ClosedRange<UInt64>) {
             let fixture = try await AgentFixture(isServer: isServer)
             var writes = RandomWrites(seed: seed)
             let writers = await self.writers(fixture, &writes.random)

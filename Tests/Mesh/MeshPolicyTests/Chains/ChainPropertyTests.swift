@@ -76,7 +76,9 @@ struct ChainPropertyTests {
     }
 
     /// Entries are written only if there is no conflict. So no chain may ever be broken.
-    @Test(arguments: 1...40 as ClosedRange<UInt64>) func whatTheGateAcceptsHasChains(_ seed: UInt64) throws {
+    @Test(arguments: scaled(seeds: 1...40 as ClosedRange<UInt64>)) func whatTheGateAcceptsHasChains(_ seed: UInt64)
+        throws
+    {
         var entries = RandomEntries(seed: seed)
         var shelf = Shelf()
         var accepted = 0
@@ -102,7 +104,9 @@ struct ChainPropertyTests {
     }
 
     /// Without the gate, chains may be broken, but never end the process.
-    @Test(arguments: 1...40 as ClosedRange<UInt64>) func anyEntriesGiveAChainOrAnError(_ seed: UInt64) throws {
+    @Test(arguments: scaled(seeds: 1...40 as ClosedRange<UInt64>)) func anyEntriesGiveAChainOrAnError(_ seed: UInt64)
+        throws
+    {
         var entries = RandomEntries(seed: seed)
         var shelf = Shelf()
         for _ in 0..<40 {

@@ -1,6 +1,7 @@
 import LocalAgent
 import Protocol
 import Registry
+import TestSupport
 import Testing
 import Units
 
@@ -10,7 +11,7 @@ import Units
 
     @Test func agentAndCatalogAgreeInTheEnd() {
         var total = AgentWorld.Counts()
-        for seed in 0..<UInt64(80) {
+        for seed in scaled(seeds: 0..<UInt64(80)) {
             var world = AgentWorld(seed: seed)
             for _ in 0..<150 {
                 self.act(&world)
@@ -27,8 +28,8 @@ import Units
             total.lateWrites += world.counts.lateWrites
         }
         // Enough must have happened.
-        #expect(total.acknowledged > 1_000 && total.restarts > 50 && total.lostAnswers > 50)
-        #expect(total.takenNames > 20 && total.rowsOfOthers > 50 && total.lateWrites > 3)
+        #expect(total.acknowledged > scaled(1_000) && total.restarts > scaled(50) && total.lostAnswers > scaled(50))
+        #expect(total.takenNames > scaled(20) && total.rowsOfOthers > scaled(50) && total.lateWrites >= scaled(4))
     }
 
     private func act(_ world: inout AgentWorld) {
