@@ -1,5 +1,6 @@
 # `make up` starts a cluster; docs/internals/testing.md says which tests to run when. `make`, `up`, `mesh-demo` and `platform`
-# use a debug build, which is quick to make. All else is optimized, because it measures something or has deadlines.
+# use a debug build, which is quick to make. So does `make test OPTIMIZED=0`. All else is optimized, because it measures
+# something or has deadlines.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DELETE_ON_ERROR:
@@ -8,6 +9,7 @@ SHELL := /bin/bash
 SWIFT ?= $(CURDIR)/.ci/swift
 export SWIFT
 BUILD := .build/release
+DEBUG_BUILD := $(CURDIR)/.build/debug
 PROCESSES := Tests/Integration/processes/run
 SEEDS ?= 20000
 FROM ?= 1
@@ -16,10 +18,12 @@ AGENTS ?= 1
 # ACL=on turns access control on.
 ACL ?=
 PROXY ?= envoy
+# Which build `make test` uses. With 0 it shares the debug build of `make up`, and seeded tests run fewer rounds.
+OPTIMIZED ?= 1
 
 .PHONY: debug up down mesh-demo platform platform-down \
     test test-due test-all test-nomad test-providers test-platform test-migration verify chaos bench bench-agents soak simulate acceptance lint format pictures package dist \
-    build build-all needs-build needs-test needs-core needs-due needs-all needs-bench needs-chaos clean
+    debug-all build build-all needs-build needs-test needs-core needs-due needs-all needs-bench needs-chaos clean
 
 debug: needs-build
 	$(SWIFT) build --product serai
@@ -57,6 +61,9 @@ build-all: needs-build
 	$(SWIFT_TEST) --filter '^$$'
 	@touch -r .build/building .build/built
 
+debug-all: needs-build
+	$(SWIFT) test --filter '^$$'
+
 up: debug
 	SERAI=.build/debug/serai cluster/local up --servers $(SERVERS) --agents $(AGENTS) $(if $(filter on,$(ACL)),--acl)
 
@@ -76,9 +83,17 @@ platform-down:
 	@cluster/platform/run down
 
 # All Swift tests, and the core of the tests with real processes.
+ifeq ($(OPTIMIZED),0)
+# So few rounds would not cover enough with every seed.
+test: export TEST_SEED ?= 1
+test: needs-core debug-all
+	SERAI=$(DEBUG_BUILD)/serai TEST_BINARY=$(DEBUG_BUILD)/seraiPackageTests.xctest scripts/test-modules
+	SERAI=$(DEBUG_BUILD)/serai JUDGE=$(DEBUG_BUILD)/judge $(PROCESSES)
+else
 test: needs-core build-all
 	scripts/test-modules
 	$(PROCESSES)
+endif
 
 # The other groups of Tests/Integration/processes/groups.toml, if their inputs have changed since they last passed.
 test-due: needs-due build-all
