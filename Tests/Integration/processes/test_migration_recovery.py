@@ -4,9 +4,11 @@
 
 import re
 
+import advice
+import doctor
 import pages
 import pytest
-from harness import PRODUCTION, Token, eventually
+from harness import PRODUCTION, Failed, Token, eventually
 from harness.consuls import ConsulCluster
 
 SETTING = PRODUCTION.sized(servers=1)
@@ -29,7 +31,7 @@ def _refusals(cluster):
     cluster.expect("the migration can't", "refus")
 
 
-def doctor(consul):
+def report(consul):
     return consul.serai.any_server().serai("doctor", "-format=json", check=False).stdout
 
 
@@ -39,7 +41,7 @@ def test_a_moved_machine_knows_the_members_and_the_newest_tokens_of_consul(consu
     for _ in range(5):
         assert machine.get("/v1/agent/self", token=consul.token('agent_prefix "" { policy = "read" }'))
     assert machine.ask("/v1/agent/self", token=Token("unknown")).status == 403
-    assert "A migration is under way" in doctor(consul)
+    assert "A migration is under way" in report(consul)
 
 
 def test_a_cached_read_needs_no_server(cluster, consul):
@@ -61,11 +63,12 @@ def test_a_token_that_only_consul_knows_replaces_a_deleted_one(cluster, consul):
     server.serai("migrate", "start", "-consul", old.url, token=first)
     assert replace(cluster.operator.secret) == 403
     old.delete(f"/v1/acl/token/{first.accessor}")
-    eventually(lambda: "migration-stalled" in doctor(consul))
+    with pytest.raises(Failed, match=r"(?s)exit status 2: .*Give serai migrate start a valid management token"):
+        advice.follow(cluster, server, doctor.finds(server, "migration-stalled"), token=cluster.operator)
     weak, second = consul.token('acl = "read"'), consul.token(Policies=MANAGEMENT)
     assert {replace(secret) for secret in ("", " ", "anonymous", first.secret, weak.secret)} == {403}
     server.serai("migrate", "start", "-consul", old.url, token=second)
-    eventually(lambda: "migration-stalled" not in doctor(consul))
+    eventually(lambda: "migration-stalled" not in report(consul))
 
 
 def test_the_copy_becomes_the_owner_with_sessions_that_can_end(cluster, consul):
@@ -88,11 +91,14 @@ def test_the_copy_becomes_the_owner_with_sessions_that_can_end(cluster, consul):
     moved.put("/v1/agent/check/fail/disk")
     server.kill()
     server.start()
-    eventually(lambda: "migration-consul-unreachable" in doctor(consul))
+    with pytest.raises(Failed, match=r"(?s)exit status 2: .*other records \d.*can't be reached"):
+        advice.follow(cluster, server, doctor.finds(server, "migration-consul-unreachable"), token=cluster.operator)
     assert re.search(r"-consul-is-lost .* is \d+ s old", server.serai("migrate", "finish", check=False).stderr)
     assert "old at the finish" in server.serai(*command).stdout
     assert "lock/failed" not in server.get("/v1/kv/lock/?keys")
-    assert re.findall(r"migration-[a-z-]+", doctor(consul)) == ["migration-machines-left"]
+    assert re.findall(r"migration-[a-z-]+", report(consul)) == ["migration-machines-left"]
+    left = doctor.finds(server, "migration-machines-left", other)
+    assert re.search(r"machine-2 .* consul", advice.follow(cluster, server, left, token=cluster.operator))
 
     consul.move(other)
     eventually(lambda: other.get("/v1/kv/lock/?keys"), ["lock/kept"].__eq__, seconds=60)
@@ -100,4 +106,4 @@ def test_the_copy_becomes_the_owner_with_sessions_that_can_end(cluster, consul):
     assert all(after[field] == before[field] for field in ("ID", "TTL", "LockDelay", "Behavior", "NodeChecks"))
     eventually(lambda: [row["CheckID"] for row in other.get(f"/v1/health/node/{other}")], ["serfHealth"].__eq__)
     assert moved.put("/v1/kv/ours", "x") is True and moved.dig("db.service.consul") == [other.host]
-    assert "migration-" not in doctor(consul)
+    assert "migration-" not in report(consul)
