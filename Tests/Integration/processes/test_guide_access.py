@@ -13,7 +13,7 @@ from identity_provider import IdentityProvider
 from terminal import Terminal
 
 PAGE = pages.read("docs/guides/access.md")
-NEW, RIGHTS = PAGE["Turn it on in a new cluster"], PAGE["Give rights"]
+NEW, PERMISSIONS = PAGE["Turn it on in a new cluster"], PAGE["Grant permissions"]
 
 
 def field(name, output):
@@ -40,7 +40,7 @@ def cluster(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def terminal(cluster):
-    """It has the management token, and has made the tokens of "Give rights": web.token and deploys.token."""
+    """It has the management token, and has made the tokens of "Grant permissions": web.token and deploys.token."""
     with Terminal(cluster.folder / "home") as made:
         secret = field("SecretID", made.run(PAGE.block("acl bootstrap").code))
         (made.folder / "management.token").write_text(secret)
@@ -71,7 +71,7 @@ def test_a_service_and_dns_get_their_tokens(terminal, server):
     (terminal.folder / "web.hcl").write_text('service { name = "web" }')
     terminal.run(PAGE.span("serai services register -token-file"))
     assert server.dig("web.service.consul") == []
-    made = terminal.run(f"serai acl token create {RIGHTS.span('-templated-policy')}")
+    made = terminal.run(f"serai acl token create {PERMISSIONS.span('-templated-policy')}")
     (terminal.folder / "dns.token").write_text(field("SecretID", made))
     terminal.follow(PAGE.block("set-agent-token"))
     eventually(lambda: server.dig("web.service.consul") == [server.host])

@@ -150,7 +150,7 @@ request(
 )
 
 
-@trial("answer", megabytes=600)
+@trial("response", megabytes=600)
 def _(server, _):
     server.put(REGISTER, on_node("wide", Check={"CheckID": "c", "Definition": {"Body": "b" * 2_000_000}}))
     for first in range(0, 256, 128):
@@ -362,7 +362,7 @@ request(
     {"Name": "many", "Rules": "".join(f'key "{number}"{{policy="read"}}' for number in range(8193))},
     {"Name": "deep", "Rules": "key {" * 17 + "}" * 17},
 )
-request("questions to `/v1/internal/acl/authorize`", "POST", "/v1/internal/acl/authorize", [{}] * 65, token=NOBODY)
+request("authorizations in `/v1/internal/acl/authorize`", "POST", "/v1/internal/acl/authorize", [{}] * 65, token=NOBODY)
 request("body of a login", "POST", "/v1/acl/login", {"AuthMethod": "m", "BearerToken": "t" * 131_072}, token=NOBODY)
 request(
     "`Meta` of a login",
@@ -423,7 +423,7 @@ def _(server, cluster):
         assert refusal in done.stdout + done.stderr
 
 
-@trial("DNS question over TCP")
+@trial("DNS query over TCP")
 def _(server, _):
     with socket.create_connection((server.client_host, server.port("dns")), timeout=60) as connection:
         connection.sendall((4097).to_bytes(2, "big"))
