@@ -33,9 +33,17 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - uses: actions/cache@v4
+      - uses: actions/cache/restore@v4
+        id: cache
         with:
           path: ~/.cache/serai
-          key: ci-swift-6.3.1-${{ github.sha }}
+          key: ci-swift-6.3.1-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: ci-swift-6.3.1-
       - run: .ci/run
+        id: test
+      # A failed run keeps its build and downloads, too. Pull requests save nothing: their large caches would evict that of main.
+      - uses: actions/cache/save@v4
+        if: ${{ !cancelled() && steps.test.outcome != 'skipped' && github.event_name == 'push' }}
+        with:
+          path: ~/.cache/serai
+          key: ${{ steps.cache.outputs.cache-primary-key }}

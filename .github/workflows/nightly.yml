@@ -32,7 +32,7 @@ jobs:
       - uses: actions/cache/restore@v4
         with:
           path: ~/.cache/serai
-          key: ci-swift-6.3.1-${{ github.sha }}
+          key: ci-swift-6.3.1-${{ github.run_id }}
           restore-keys: ci-swift-6.3.1-
       - name: Simulate new seeds for an hour
         if: matrix.name == 'simulator'
