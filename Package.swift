@@ -276,7 +276,7 @@ let modules: [Module] = [
         path: "Migration/ConsulTakeover",
         imports: [
             "Units", "JSON", "APIModel", "Cryptography", "Certificates", "ConsulGossip", "ClusterAPI", "LocalAgent",
-            "CDescriptors", "ConsulRecords", "Files",
+            "CDescriptors", "ConsulRecords", "Files", "HCL",
         ], products: [nioCore], optimized: false),
     // front ends
     Module(path: "FrontEnds/WebUI", tested: false, kind: .c),
@@ -355,7 +355,7 @@ let modules: [Module] = [
         imports: [
             "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "Cryptography",
             "Certificates", "WebClient", "ConsulGossip", "ClusterAPI", "Authentication", "RestorePreview",
-            "HTTPAPI", "ConsulRecords", "ConsulImport", "Sockets", "Diagnosis",
+            "HTTPAPI", "ConsulRecords", "ConsulImport", "Sockets", "Diagnosis", "MeshCA",
         ], products: [nioCore, nioPosix, nioSSL, logging], testImports: ["MessagePack"], testProducts: [protobuf]),
     Module(
         path: "FrontEnds/AllRoutes",

@@ -58,8 +58,8 @@ public final class ServerCallers: CallerDirectory {
     public let uses: AccessUses?
     /// The secret of the token that the leader creates first; "" if the configuration has none.
     private let firstSecret: Secret
-    /// Waits for a token that Consul has, and that a migration has not copied yet.
-    private let awaitCopy: @Sendable (_ secret: String) async -> Void
+    /// Waits for a token that Consul has, and that a migration has not copied yet. Returns false if too many wait already.
+    private let awaitCopy: @Sendable (_ secret: String) async -> Bool
     private let now: @Sendable () -> Instant
     /// Nanoseconds since 1970.
     let clock: @Sendable () -> UInt64
@@ -74,7 +74,7 @@ public final class ServerCallers: CallerDirectory {
         cluster: any ServerAPI, settings: AccessSettings, slots: AccessTokenSlots, uses: AccessUses? = nil,
         firstSecret: Secret = "", now: @escaping @Sendable () -> Instant = { SystemClock.now() },
         clock: @escaping @Sendable () -> UInt64,
-        awaitCopy: @escaping @Sendable (_ secret: String) async -> Void = { _ in }
+        awaitCopy: @escaping @Sendable (_ secret: String) async -> Bool = { _ in true }
     ) {
         self.awaitCopy = awaitCopy
         self.firstSecret = firstSecret
@@ -174,7 +174,7 @@ public final class ServerCallers: CallerDirectory {
         }
         let secret = self.used(token)
         if let caller = self.caller(secret, TokenMark(secret), in: view) { return caller }
-        await self.awaitCopy(secret)
+        guard await self.awaitCopy(secret) else { throw .unreachable(.overloaded(leaderOnly: false)) }
         if let caller = self.known(token) { return caller }
         if view.registry.documentIndex(AccessToken.kind) > 0 { throw .refused(.unknownToken) }
         if await self.isCreated(token), let caller = self.known(token) { return caller }

@@ -21,7 +21,7 @@ public struct GossipAddress: Sendable, Hashable, Codable, CustomStringConvertibl
     }
 }
 
-/// What the gossip knows of one member.
+/// One member, as the gossip knows it.
 public struct GossipState: Sendable, Equatable, Codable {
     public var name: String
     public var address: GossipAddress

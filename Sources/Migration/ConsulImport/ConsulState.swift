@@ -8,7 +8,7 @@ import RestorePreview
 import SnapshotArchive
 import Units
 
-/// What a backup of Consul holds. Keys and the catalog are Serai's rows already. The other records wait for `Translation`.
+/// The content of Consul's backup. Keys and the catalog are Serai's rows already. The other records wait for `Translation`.
 public struct ConsulState: Sendable {
     public private(set) var index: UInt64 = 0
     /// When the backup was made, in nanoseconds since 1970. Nil if it does not say.
@@ -20,7 +20,7 @@ public struct ConsulState: Sendable {
     /// The bytes of all keys and values.
     public private(set) var keyBytes: Int = 0
     public var records: [ConsulRecord.Kind: [JSONValue]] = [:]
-    /// What the reader has left out or noticed.
+    /// The reader's omissions and remarks.
     private(set) var notes: ImportReport = ImportReport()
     private var recordBytes: Int = 0
 

@@ -25,7 +25,6 @@ extension Translation {
             let isKnown: Bool = stored.map { MeshAuthority($0, sealer: self.target.sealer).continues(former) } ?? false
             state = isKnown ? stored : try MeshAuthority.continuing(former, sealer: self.target.sealer, now: now)
             if active.number("PrivateKeyBits") > 256 {
-                self.hasLargeRootKey = true
                 self.report.remarks.add("The mesh's root keeps its key. The keys that Serai creates are P-256")
             }
         } catch {

@@ -45,8 +45,6 @@ public struct Translation: Sendable {
     public internal(set) var report: ImportReport
     /// True if the proxies of Consul and of Serai would refuse each other.
     public internal(set) var replacesAuthority: Bool = false
-    /// True if the root's key is not P-256. Older servers can't open it.
-    public internal(set) var hasLargeRootKey: Bool = false
 
     /// The kinds of documents that come from Consul, under the names that people read.
     public static let documentKinds: [(name: String, kinds: [String])] = [

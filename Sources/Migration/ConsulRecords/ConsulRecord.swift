@@ -87,7 +87,7 @@ extension JSONValue {
         case .bool(let flag): self = .bool(flag)
         case .unsigned(let number): self = .number("\(number)")
         case .negative(let number): self = .number("\(number)")
-        // What came as JSON is a float, also 1500.
+        // A number from JSON is a float, also 1500.
         case .float(let number) where number.isFinite:
             self = .number(Int64(exactly: number).map { "\($0)" } ?? "\(number)")
         case .float: self = .null

@@ -70,7 +70,7 @@ public struct ConsulFolder: Sendable {
         }
     }
 
-    // MARK: - Who has run last
+    // MARK: - The program that has run last
 
     /// When Consul has last changed a file, in nanoseconds since 1970.
     private func lastChange() throws(TakeoverFailure) -> Int {
@@ -147,7 +147,7 @@ public struct ConsulFolder: Sendable {
 
     // MARK: - The move
 
-    /// What `serai migrate node` leaves for Serai's agent, and for the way back.
+    /// `serai migrate node` leaves this for Serai's agent, and for the way back.
     public struct Move: Sendable, Codable {
         /// The agent in Consul's gossip.
         public var member: GossipState

@@ -28,7 +28,7 @@ public struct CatalogPlan: Sendable {
         var node: ByteKey? { self.body.fields["Node"]?.text.map(ConsulNode.key) }
     }
 
-    /// What both catalogs no longer show. It passes from one plan to the next, and a new leader begins without it.
+    /// The past that both catalogs no longer show. It passes from one plan to the next, and a new leader begins without it.
     public struct Memory: Sendable {
         /// The nodes that Serai has had. If one of them is missing, it has left.
         var owned: Set<ByteKey> = []
@@ -314,6 +314,6 @@ public struct CatalogPlan: Sendable {
 }
 
 extension HealthCheck {
-    /// What discovery depends on.
+    /// Discovery depends on these fields.
     fileprivate var shown: [String] { [self.name, self.status.rawValue, self.notes, self.serviceID] }
 }

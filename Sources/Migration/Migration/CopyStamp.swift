@@ -4,7 +4,7 @@ import Protocol
 import Registry
 
 /// Describes the last complete copy. It is replicated, so that a new leader knows it without Consul.
-struct CopyStamp: Codable {
+public struct CopyStamp: Sendable, Codable {
     /// When the copy began, in nanoseconds since 1970.
     var time: UInt64
     var consulIndex: UInt64
@@ -13,31 +13,39 @@ struct CopyStamp: Codable {
 
     private static let name: String = "copied"
 
-    /// Nil before the first copy.
-    static func found(in registry: Registry) -> CopyStamp? {
-        guard let document = registry.document(MigrationRecord.kind, namedExactly: self.name).value,
-            document.modifyIndex > registry.restoreIndex
-        else { return nil }
-        return try? JSONDecoder().decode(Self.self, from: Data(document.body))
+    /// Nil before the first copy, and for the copy of an older version.
+    static func document(in registry: Registry) -> Document? {
+        registry.document(MigrationRecord.kind, namedExactly: self.name).value.flatMap {
+            $0.modifyIndex > registry.restoreIndex ? $0 : nil
+        }
+    }
+
+    /// Nil without a document. Throws if it can't be read.
+    public static func found(in registry: Registry) throws(ConsulFailure) -> CopyStamp? {
+        guard let document = self.document(in: registry) else { return nil }
+        do { return try JSONDecoder().decode(Self.self, from: Data(document.body)) } catch {
+            throw ConsulFailure("the record of the last copy can't be read, so the copy may be old or incomplete")
+        }
     }
 
     var ageMilliseconds: UInt64 { (max(SystemClock.wallTime(), self.time) - self.time) / 1_000_000 }
 
     /// Adds this stamp to the last entry of a copy. The first of several marks the present one as torn.
-    func added(to entries: [LogCopy], over present: Registry) -> [LogCopy] {
+    func added(to entries: [LogCopy], over present: Registry) throws -> [LogCopy] {
         var entries: [LogCopy] = entries.isEmpty ? [LogCopy()] : entries
-        if entries.count > 1, var old = Self.found(in: present) {
+        // An unreadable stamp stops a promotion already.
+        if entries.count > 1, var old = try? Self.found(in: present) {
             old.isTorn = true
-            entries[0].commands.append(old.command)
+            entries[0].commands.append(try old.command())
         }
-        entries[entries.count - 1].commands.append(self.command)
+        entries[entries.count - 1].commands.append(try self.command())
         return entries
     }
 
-    private var command: LogCommand {
+    private func command() throws -> LogCommand {
         DocumentStore.putting(
             Document(
-                kind: MigrationRecord.kind, name: Self.name, body: Array((try? JSONEncoder().encode(self)) ?? Data())))
+                kind: MigrationRecord.kind, name: Self.name, body: Array(try JSONEncoder().encode(self))))
     }
 
     /// The condition that no copy has begun or ended since this state.

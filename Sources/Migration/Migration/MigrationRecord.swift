@@ -24,7 +24,7 @@ struct MigrationRecord: Sendable, Equatable, Codable {
     /// The finish that is asked for. The leader carries it out, so a new leader goes on with it.
     var finish: FinishRequest?
     var attempts: Int = 0
-    /// What became of the last one.
+    /// The outcome of the last one.
     var outcome: FinishOutcome?
     var modifyIndex: UInt64 = 0
 
@@ -47,6 +47,10 @@ struct MigrationRecord: Sendable, Equatable, Codable {
         else { return nil }
         self = record
         self.modifyIndex = document.modifyIndex
+    }
+
+    static func isUnreadable(in registry: Registry) -> Bool {
+        Self.found(in: registry).value?.modifyIndex ?? 0 > registry.restoreIndex && Self(in: registry) == nil
     }
 
     static func found(in registry: Registry) -> Answer<Document?> {

@@ -20,7 +20,7 @@ extension MigrationRoutes {
             try await self.promoteCopy(wish, of: record, api, request)
             return Self.answer(wish)
         }
-        // Whoever asks while one is under way waits for that one.
+        // A second request waits for the finish that is under way.
         guard record.phase == .following, record.finish == nil else { return Self.answer(record.finish ?? wish) }
         // From now on Serai's settings decide. Either side may have got others since the start.
         var settings: ConsulSettings = .init()
@@ -29,7 +29,7 @@ extension MigrationRoutes {
             let hasAccessControl: Bool = try await client.demandAllRights()
             settings.add(try await client.json("/v1/agent/self"), hasAccessControl: hasAccessControl)
         } catch {
-            let age: UInt64? = try api.server.currentView?.reading { CopyStamp.found(in: $0)?.ageMilliseconds }
+            let age: UInt64? = try api.server.currentView?.reading { try? CopyStamp.found(in: $0)?.ageMilliseconds }
             let way: String? =
                 (error as? ConsulFailure)?.status != 0
                 ? nil
@@ -38,7 +38,10 @@ extension MigrationRoutes {
                 }
             throw APIError(409, "\(error). Consul stays the owner\(way ?? "")")
         }
-        let lacking: [String] = try await self.lacking(settings, api)
+        let (differences, unchecked): ([String], [String]) = try await self.lacking(settings, api)
+        let unknown: String =
+            "The settings of these servers of Serai can't be checked: \(listing(unchecked)). Start, upgrade or remove them"
+        let lacking: [String] = (unchecked.isEmpty ? [] : [unknown]) + differences
         guard lacking.isEmpty else { throw APIError(409, lacking.joined(separator: "\n")) }
         var next: MigrationRecord = record
         (next.finish, next.outcome, next.attempts) = (wish, nil, 0)
@@ -70,32 +73,54 @@ extension MigrationRoutes {
                 409, "Consul still runs at \(running). Finish without -consul-is-lost, or switch off its servers first")
         }
         let registry: Registry = try await api.view(.default).registry
-        guard let stamp = CopyStamp.found(in: registry) else {
-            throw APIError(409, "Serai knows of no complete copy: use serai snapshot restore -consul-is-lost")
-        }
-        if stamp.isTorn, !wish.leavesOut {
+        let age: UInt64 = try Self.usableStamp(in: registry, wish).ageMilliseconds
+        let (sessions, unreadable): ([Session], [String]) = SessionTerms.restoredSessions(in: registry)
+        if !unreadable.isEmpty, !wish.leavesOut {
             throw APIError(
-                409, "the last copy was interrupted, so it may have half of a transaction. Accept that with -leave-out")
+                409,
+                "the checks, lock delay and behavior of these sessions can't be read: \(listing(unreadable)). "
+                    + "Give them Consul's defaults with -leave-out")
         }
         if record.settings == nil, !wish.leavesOut {
             throw APIError(409, "Consul's access settings are unknown. Compare Serai's with them, and add -leave-out")
         }
-        let age: UInt64 = stamp.ageMilliseconds
-        // The event that has cost Consul may have cost a server of Serai, too.
-        let lacking: [String] = try await self.lacking(record.settings ?? ConsulSettings(), api, needsAll: false)
+        // The event that has cost Consul may have cost a server of Serai, too. All writes fail until this finish.
+        let (lacking, unchecked): ([String], [String]) = try await self.lacking(record.settings ?? .init(), api)
         guard lacking.isEmpty else { throw APIError(409, lacking.joined(separator: "\n")) }
         var finished: MigrationRecord = record
         finished.phase = .finished
         finished.finish = nil
         finished.sealedAccess = ""
-        finished.outcome = FinishOutcome(id: wish.id, copyAgeMilliseconds: age)
+        finished.outcome = FinishOutcome(
+            id: wish.id, copyAgeMilliseconds: age, uncheckedServers: unchecked.isEmpty ? nil : unchecked)
+        let rows: RowCopy
+        do { rows = try RowCopy(promoting: registry, sessions: sessions, with: finished) } catch {
+            throw APIError(500, "the copy's sessions can't be restored: \(error)")
+        }
         if request.connection?.ending == .closed { throw .clientGone }
         request.notePassedOn()
-        try await self.apply(
-            RowCopy(promoting: registry, with: finished), if: [record.unchanged, CopyStamp.unchanged(since: registry)])
+        try await self.apply(rows, if: [record.unchanged, CopyStamp.unchanged(since: registry)])
         server.logger.notice(
             "the migration is finished without Consul: Serai's copy owns all data", metadata: ["age_ms": "\(age)"])
+        for (names, text) in [
+            (unreadable, "sessions with unreadable settings have got Consul's defaults"),
+            (unchecked, "the finish could not check the access settings of some servers"),
+        ] where !names.isEmpty {
+            server.logger.warning("\(text)", metadata: ["names": "\(listing(names))"])
+        }
         try await self.apply(RowCopy(cleaning: registry), if: [])
+    }
+
+    private static func usableStamp(in registry: Registry, _ wish: FinishRequest) throws(APIError) -> CopyStamp {
+        let way: String = "use serai snapshot restore -consul-is-lost"
+        let stamp: CopyStamp?
+        do { stamp = try CopyStamp.found(in: registry) } catch { throw APIError(409, "\(error): \(way)") }
+        guard let stamp else { throw APIError(409, "Serai knows of no complete copy: \(way)") }
+        if stamp.isTorn, !wish.leavesOut {
+            throw APIError(
+                409, "the last copy was interrupted, so it may have half of a transaction. Accept that with -leave-out")
+        }
+        return stamp
     }
 
     private func apply(_ rows: RowCopy, if conditions: [LogUnchanged]) async throws(APIError) {

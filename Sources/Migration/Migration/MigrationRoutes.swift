@@ -91,7 +91,7 @@ public struct MigrationRoutes: Sendable {
             "Lease": node.flatMap { registry.check(Registry.agentCheckID, onNode: $0.name) } == nil ? "no" : "yes",
             "Followed": isFollowed ? "yes" : "no",
             "Copy": record?.outcome?.copyAgeMilliseconds != nil
-                ? "promoted" : CopyStamp.found(in: registry) == nil ? "none" : "made",
+                ? "promoted" : CopyStamp.document(in: registry) == nil ? "none" : "made",
             "Phase": record?.phase.rawValue ?? "none", "Finish": record?.finish == nil ? "none" : "asked",
             "Node": node == nil ? "unknown" : "known", "Consul": isReachable ? "reachable" : "away",
         ])
@@ -133,7 +133,7 @@ public struct MigrationRoutes: Sendable {
             throw APIError(400, "on Serai's server \(api.cluster.identity.nodeName): \(error)")
         }
         var obstacles: [String] = facts.obstacles
-        obstacles += try await self.lacking(facts.settings, api, needsAll: false)
+        obstacles += try await self.lacking(facts.settings, api).obstacles
         if record.modifyIndex == 0 {
             obstacles += Self.obstaclesToFirstStart(facts, registry)
         } else {
@@ -156,7 +156,8 @@ public struct MigrationRoutes: Sendable {
         let given: ConsulAccess = try Self.body(request)
         let server: ServerMigration = try self.server
         guard var record = MigrationRecord(in: try await api.view(.default).registry), record.phase == .following,
-            let access = await server.access(replacingRefusedTokenBy: given.token, in: record)
+            let access = try await APIError.converting(
+                await server.access(replacingRefusedTokenBy: given.token, in: record))
         else { throw APIError(403, "only a management token of Consul can replace a token that Consul refuses") }
         do { record.sealedAccess = try access.sealed(server.cluster.tokenSecrets) } catch { throw APIError(error) }
         record.mayGoBack = true
@@ -176,8 +177,10 @@ public struct MigrationRoutes: Sendable {
     }
 
     /// Each server decides about access by its own settings.
-    /// - Parameter needsAll: true if a server that does not tell them is an obstacle.
-    func lacking(_ wanted: ConsulSettings, _ api: HTTPAPI, needsAll: Bool = true) async throws(APIError) -> [String] {
+    /// - Returns: also the names of the servers that have not told them.
+    func lacking(_ wanted: ConsulSettings, _ api: HTTPAPI) async throws(APIError) -> (
+        obstacles: [String], unchecked: [String]
+    ) {
         var all: [String: [String: String]] = [api.cluster.identity.nodeName: Self.settings(of: api)]
         let others: [OtherServer] = try await self.server.cluster.askOthers(
             MigrationPath.request("PUT", MigrationPath.active, "?settings"), timeout: .seconds(5))
@@ -189,11 +192,10 @@ public struct MigrationRoutes: Sendable {
             let lines: [String] = ConsulSettings.file(of: wanted.lacking(in: own))
             if !lines.isEmpty { servers[lines.joined(separator: ", "), default: []].append(name) }
         }
-        let silent: [String] = others.map(\.name).filter { needsAll && all[$0] == nil }
-        let unknown: String =
-            "The settings of these servers of Serai can't be checked: \(listing(silent)). Start, upgrade or remove them"
-        return (silent.isEmpty ? [] : [unknown])
-            + servers.map { "Serai's servers need Consul's settings, on \(listing($0.value)): \($0.key)" }.sorted()
+        return (
+            servers.map { "Serai's servers need Consul's settings, on \(listing($0.value)): \($0.key)" }.sorted(),
+            others.map(\.name).filter { all[$0] == nil }.sorted()
+        )
     }
 
     private static func obstaclesToFirstStart(_ facts: ConsulFacts, _ registry: Registry) -> [String] {
@@ -239,8 +241,12 @@ extension ServerMigration {
             status.comparisons = record.outcome?.comparisons ?? []
             return status
         }
-        status.recordsAgeMilliseconds = self.cluster.currentView?.reading { CopyStamp.found(in: $0)?.ageMilliseconds }
-        do { _ = try self.client(for: record) } catch { status.troubles = ["\(error). Run serai migrate start again"] }
+        if let registry = self.cluster.currentView?.registry {
+            do { status.recordsAgeMilliseconds = try CopyStamp.found(in: registry)?.ageMilliseconds } catch {
+                status.troubles.append("can't tell the copy's age: \(error)")
+            }
+        }
+        do { _ = try self.client(for: record) } catch { status.troubles += ["\(error). Run serai migrate start again"] }
         guard let mirror else { return status }
         let base: MigrationStatus = status
         let described: MigrationStatus? = try? await NIOThreadPool.singleton.runIfActive {

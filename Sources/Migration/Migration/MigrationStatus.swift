@@ -45,9 +45,12 @@ public struct FinishOutcome: Sendable, Equatable, Codable {
     public var comparisons: [Comparison] = []
     /// The age of the copy that became the owner. Nil unless Consul was lost.
     public var copyAgeMilliseconds: UInt64?
+    /// The servers of Serai whose settings a finish without Consul could not check. Nil if there are none.
+    public var uncheckedServers: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case copyAgeMilliseconds = "CopyAgeMilliseconds"
+        case uncheckedServers = "UncheckedServers"
         case id = "ID"
         case obstacles = "Obstacles"
         case pauseMilliseconds = "PauseMilliseconds"
@@ -105,7 +108,7 @@ public struct MigrationStatus: Sendable, Codable {
     public var recordsAgeMilliseconds: UInt64?
     public var comparisons: [Comparison] = []
     public var report: ImportReport?
-    /// What the leader is doing, if it takes long.
+    /// The leader's present work, if it takes long.
     public var activity: String = ""
     public var troubles: [String] = []
     public var finish: FinishRequest?

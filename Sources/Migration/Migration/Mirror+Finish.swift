@@ -79,7 +79,7 @@ extension Mirror {
         try await self.write(catalog, record)
         var comparisons: [Comparison] = try await self.write(
             record, CopyStamp(time: SystemClock.wallTime(), consulIndex: last.state.index)
-        ) { last.final(on: $0) }
+        ) { try last.final(on: $0) }
         if let session = last.failedSession(in: try await self.newest().registry) {
             let why: String = "A check of the session \(session.id) on \(session.node) has failed. Try again"
             _ = try await record.replace(by: record.interrupted(why), in: self.cluster)

@@ -5,6 +5,7 @@ import ConsulImport
 import ConsulRecords
 import JSON
 import Logging
+import MeshCA
 import MeshPolicy
 import NIOPosix
 import Protocol
@@ -163,7 +164,7 @@ final class Mirror: Sendable {
         let translation: Translation = try await self.translation(&record)
         let comparisons: [Comparison] = try await self.write(
             record, CopyStamp(time: time, consulIndex: translation.state.index)
-        ) { _ in translation.mirrored }
+        ) { _ in try translation.mirrored() }
         if record.mayGoBack == true {
             var next: MigrationRecord = record
             (next.mayGoBack, next.consulIndex) = (nil, translation.state.index)
@@ -220,16 +221,21 @@ final class Mirror: Sendable {
             datacenter: self.cluster.identity.datacenter,
             now: SystemClock.wallTime())
         let translation: Translation = try await NIOThreadPool.singleton.runIfActive { Translation(state, for: target) }
-        if translation.hasLargeRootKey {
-            try await DocumentStore(self.cluster).prepareServers(for: Registry.followingChecksLevel)
-        }
+        try await DocumentStore(self.cluster).prepareServers(forRootIn: translation.rows)
         return translation
     }
 
     /// The copy may be all that is left of a lost Consul. So an empty or foreign one must not replace it.
     private func demandSameCluster(_ state: ConsulState, _ record: MigrationRecord) async throws {
         let present: Registry = try await self.newest().registry
-        let known: UInt64 = CopyStamp.found(in: present)?.consulIndex ?? record.consulIndex
+        var known: UInt64 = record.consulIndex
+        do {
+            known = try CopyStamp.found(in: present)?.consulIndex ?? known
+            self.note("compare Consul's index with the last copy", nil)
+        } catch {
+            // This copy replaces the stamp, so it must go on.
+            self.note("compare Consul's index with the last copy", error)
+        }
         if state.index < known {
             guard record.mayGoBack == true else {
                 throw ConsulFailure(
@@ -274,12 +280,12 @@ final class Mirror: Sendable {
     /// Writes the difference, and compares both sides afterwards.
     /// - Parameter rows: makes the wanted rows from the present state.
     func write(
-        _ record: MigrationRecord, _ stamp: CopyStamp, rows: @escaping @Sendable (Registry) -> Registry
+        _ record: MigrationRecord, _ stamp: CopyStamp, rows: @escaping @Sendable (Registry) throws -> Registry
     ) async throws -> [Comparison] {
         let present: Registry = try await self.newest().registry
         let (wanted, copies): (Registry, [LogCopy]) = try await NIOThreadPool.singleton.runIfActive {
-            let wanted: Registry = rows(present)
-            return (wanted, stamp.added(to: RowCopy(from: present, to: wanted).copies, over: present))
+            let wanted: Registry = try rows(present)
+            return (wanted, try stamp.added(to: RowCopy(from: present, to: wanted).copies, over: present))
         }
         for (place, copy) in copies.enumerated() {
             if copies.count > 8 {
@@ -328,7 +334,7 @@ final class Mirror: Sendable {
         if let time = state.copiedAt { status.recordsAgeMilliseconds = now.since(time).rawValue / 1_000_000 }
         status.comparisons = state.comparisons + (state.plan?.comparisons(of: [.consul, .serai, .undecided]) ?? [])
         (status.report, status.activity) = (state.report, state.activity)
-        status.troubles = self.troubles
+        status.troubles += self.troubles
         guard let plan = state.plan else { return }
         for (key, owner) in plan.owners.sorted(by: { $0.key < $1.key }) {
             if owner == .serai, let node = plan.serai.node(named: key.description).value {

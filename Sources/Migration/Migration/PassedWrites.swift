@@ -10,8 +10,8 @@ import Protocol
 import Registry
 import Units
 
-/// What Serai's servers have passed on to Consul since a finish was asked for. Any other change in Consul comes from a client that
-/// bypasses Serai, and whose writes would be lost after the finish.
+/// The writes that Serai's servers have passed on to Consul since a finish was asked for. Any other change in Consul comes
+/// from a client that bypasses Serai, and whose writes would be lost after the finish.
 struct PassedWrites: Sendable, Codable {
     var keys: Set<[UInt8]> = []
     var trees: Set<[UInt8]> = []

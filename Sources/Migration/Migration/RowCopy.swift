@@ -21,13 +21,13 @@ struct RowCopy {
     private static let addedKinds: [String] = [MeshAuthorityState.kind, VirtualAddress.kind, AccessBootstrap.kind]
 
     /// - Parameter wanted: Consul's keys, sessions and documents.
-    init(from present: Registry, to wanted: Registry) {
+    init(from present: Registry, to wanted: Registry) throws {
         // The end of a session changes its keys, so it comes before them.
         for session in present.allSessions().value where wanted.session(session.id).value == nil {
             self.add { $0.sessionDestroy.ids = [session.id] }
         }
         for session in wanted.allSessions().value where present.session(session.id).value != session {
-            self.add(bytes: 256) { try? $0.load(.session(session)) }
+            try self.add(bytes: 256) { try $0.load(.session(session)) }
         }
         for kind in Set(Translation.documentKinds.flatMap(\.kinds) + Self.addedKinds + [SessionTerms.kind]).sorted() {
             self.copyDocuments(kind, from: present, to: wanted)
@@ -36,16 +36,15 @@ struct RowCopy {
             self.add { $0.kvDelete.key = .init(entry.key.bytes) }
         }
         for entry in wanted.allKeys where present.kvEntry(entry.key).value != entry {
-            self.add(bytes: entry.key.count + entry.value.count) { try? $0.load(.kv(entry)) }
+            try self.add(bytes: entry.key.count + entry.value.count) { try $0.load(.kv(entry)) }
         }
         self.endBatch()
     }
 
     /// Makes the copy the owner, without Consul. Its sessions can end again, and those with a failed check do so now.
     /// - Parameter finished: the record that says so. It is in the last entry.
-    init(promoting present: Registry, with finished: MigrationRecord) {
-        let sessions: [Session] = present.allSessions().value.map { SessionTerms.restored($0, in: present) }
-        for session in sessions { self.add(bytes: 256) { try? $0.load(.session(session)) } }
+    init(promoting present: Registry, sessions: [Session], with finished: MigrationRecord) throws {
+        for session in sessions { try self.add(bytes: 256) { try $0.load(.session(session)) } }
         self.endBatch()
         var last: LogCopy = .init()
         var ending: LogCommand = .init()
@@ -87,8 +86,8 @@ struct RowCopy {
         self.add(bytes: command.kvDelete.key.count) { _ in }
     }
 
-    private mutating func add(bytes: Int, _ load: (inout Registry) -> Void) {
-        load(&self.rows)
+    private mutating func add(bytes: Int, _ load: (inout Registry) throws -> Void) rethrows {
+        try load(&self.rows)
         self.bytes += bytes + 128
         if self.bytes >= Self.batchBytes { self.endBatch() }
     }
@@ -107,7 +106,7 @@ extension Registry {
 }
 
 extension Document {
-    /// What a copy keeps.
+    /// The fields that a copy keeps.
     fileprivate var content: Document {
         var document: Document = self
         document.modifyIndex = 0
@@ -117,18 +116,18 @@ extension Document {
 
 extension Translation {
     /// The rows for the mirror. Only Consul may end a session, so there it has no timer and no checks.
-    var mirrored: Registry {
-        var rows: Registry = self.rows(withSessions: {
+    func mirrored() throws -> Registry {
+        var rows: Registry = try self.rows(withSessions: {
             ($0.ttl, $0.lockDelay, $0.nodeChecks, $0.serviceChecks, $0.behavior) = (.zero, .zero, [], [], .release)
         })
-        for session in self.sessions { rows.load(SessionTerms.document(of: session)) }
+        for session in self.sessions { rows.load(try SessionTerms.document(of: session)) }
         return rows
     }
 
     /// The rows for the moment at which Serai takes over.
     /// - Parameter catalog: has the checks that the sessions will stand on.
-    func final(on catalog: Registry) -> Registry {
-        self.rows(withSessions: { session in
+    func final(on catalog: Registry) throws -> Registry {
+        try self.rows(withSessions: { session in
             session.nodeChecks = session.nodeChecks.map { $0 == CatalogPlan.leaseCheck ? Registry.agentCheckID : $0 }
             session.keepChecks(in: catalog)
         })
@@ -146,11 +145,11 @@ extension Translation {
         }
     }
 
-    private func rows(withSessions change: (inout Session) -> Void) -> Registry {
+    private func rows(withSessions change: (inout Session) -> Void) throws -> Registry {
         var rows: Registry = self.rows
         for var session in self.sessions {
             change(&session)
-            try? rows.load(.session(session))
+            try rows.load(.session(session))
         }
         return rows
     }

@@ -2,29 +2,43 @@ import ClusterAPI
 import Protocol
 import Synchronization
 import Units
+import WebClient
 
 // Tokens that Consul has, and the copy does not.
 extension ServerMigration {
     private static var maxLookups: Int { 64 }
 
     /// Returns when the copy has the token, or at once if Consul lacks it, too.
-    public func awaitCopy(ofToken secret: String) async {
+    ///
+    /// The copy alone decides if Consul fails. Client agents would take a 503 for an outage of Serai's servers.
+    /// - Returns: false if too many look-ups are under way.
+    public func awaitCopy(ofToken secret: String) async -> Bool {
         guard self.isActive.load(ordering: .relaxed), !secret.isEmpty,
-            let client = self.state.withLock({ $0.isReachable ? $0.client?.made : nil })
-        else { return }
-        await self.lookUp {
+            let client = self.state.withLock({ $0.client?.made })
+        else { return true }
+        let failure: ClusterError? = await self.lookUp(Secret(secret)) {
+            guard self.state.withLock({ $0.isReachable }) else {
+                throw ConsulFailure("Consul is unreachable or has no leader")
+            }
             let response: PeerHTTPResponse = try await client.send(
                 "GET", "/v1/acl/token/self", token: secret, timeout: .seconds(1))
+            if response.status == 429 || response.status >= 500 {
+                throw ConsulFailure("Consul responds with status \(response.status)")
+            }
             if response.status == 200 { await self.catchUp() }
         }
+        return failure != .overloaded(leaderOnly: false)
     }
 
     /// Nil unless Consul refuses the record's token, and takes this one as a management token.
-    func access(replacingRefusedTokenBy token: Secret, in record: MigrationRecord) async -> ConsulAccess? {
+    /// - Throws: if Consul could not be asked.
+    func access(replacingRefusedTokenBy token: Secret, in record: MigrationRecord) async throws(ClusterError)
+        -> ConsulAccess?
+    {
         // Without a token, Consul's server would use its default token.
         guard !token.isEmpty, token.exposed.utf8.allSatisfy({ $0 > 0x20 }) else { return nil }
         var found: ConsulAccess?
-        await self.lookUp {
+        let failure: ClusterError? = await self.lookUp(token) {
             let old: ConsulClient = try self.client(for: record)
             do {
                 try await old.demandAllRights()
@@ -36,12 +50,27 @@ extension ServerMigration {
                 }
             }
         }
+        if let failure { throw failure }
         return found
     }
 
-    /// Anybody can cause these requests, so their number is bounded. After a failure, the token counts as unknown.
-    private func lookUp(_ body: () async throws -> Void) async {
+    /// Anybody can cause these requests. So their number is bounded, and only the log gets the reason of a failure.
+    /// - Returns: nil if Consul has decided, also against the token.
+    private func lookUp(_ token: Secret, _ body: () async throws -> Void) async -> ClusterError? {
         defer { self.lookups.subtract(1, ordering: .relaxed) }
-        if self.lookups.add(1, ordering: .relaxed).newValue <= Self.maxLookups { try? await body() }
+        guard self.lookups.add(1, ordering: .relaxed).newValue <= Self.maxLookups else {
+            self.warn(cannot: "look up more tokens in Consul", "\(Self.maxLookups) look-ups are under way")
+            return .overloaded(leaderOnly: false)
+        }
+        do {
+            try await body()
+            return nil
+        } catch {
+            if (error as? ConsulFailure)?.status == 403 { return nil }
+            if !Task.isCancelled {
+                self.warn(cannot: "look up a token in Consul", Redaction.repeating("\(error)", hiding: [token]))
+            }
+            return .refused(.unavailable, "Consul can't be asked about the token. The server's log says why")
+        }
     }
 }

@@ -24,6 +24,8 @@ public final class ServerMigration: Sendable {
         /// The reads that wait at Consul.
         var waits: [UInt64: (route: RelayedRoute, cancel: @Sendable () -> Void)] = [:]
         var lastWait: UInt64 = 0
+        /// The time of the last warning, by the task that has failed.
+        var warnedAt: [String: Instant] = [:]
     }
 
     let cluster: any ServerAPI
@@ -48,6 +50,10 @@ public final class ServerMigration: Sendable {
                 if self.cluster.currentView == nil { _ = await pause(.milliseconds(100)) }
                 continue
             }
+            if self.cluster.currentView?.reading({ MigrationRecord.isUnreadable(in: $0) }) == true {
+                self.logger.error(
+                    "the record of the migration can't be read, so this server passes nothing on to Consul")
+            }
             let isActive: Bool = record != nil && record?.phase != .finished
             self.isActive.store(isActive, ordering: .sequentiallyConsistent)
             if isActive {
@@ -61,6 +67,17 @@ public final class ServerMigration: Sendable {
                 _ = await pause(.seconds(1))
             }
         }
+    }
+
+    /// Logs at most one line a minute for each task.
+    func warn(cannot task: StaticString, _ reason: String) {
+        let now: Instant = SystemClock.now()
+        let isDue: Bool = self.state.withLock { state in
+            if let last = state.warnedAt[task.description], now < last + .seconds(60) { return false }
+            state.warnedAt[task.description] = now
+            return true
+        }
+        if isDue { self.logger.warning("the migration can't \(task)", metadata: ["reason": "\(reason)"]) }
     }
 
     /// Keeps no state, because that would keep its rows in memory.
@@ -84,7 +101,7 @@ public final class ServerMigration: Sendable {
                 continue
             }
             guard let record = found, record.phase != .finished else { return }
-            let client: ConsulClient? = self.leads() ? try? self.client(for: record) : nil
+            let client: ConsulClient? = self.leads() ? self.clientOrWarning(for: record) : nil
             if running?.mirror.client !== client {
                 running?.task.cancel()
                 running = client.map { client in
@@ -126,12 +143,19 @@ public final class ServerMigration: Sendable {
         }
     }
 
+    private func clientOrWarning(for record: MigrationRecord) -> ConsulClient? {
+        do { return try self.client(for: record) } catch {
+            self.warn(cannot: "use its settings for Consul", "\(error)")
+            return nil
+        }
+    }
+
     /// A blocking query can't tell a Consul that has nothing new from one that is cut off.
     private func probe() async {
         var failures: Int = 0
         var reachedAt: Instant = SystemClock.now()
         repeat {
-            guard let record = self.look()?.record, let client = try? self.client(for: record) else { continue }
+            guard let record = self.look()?.record, let client = self.clientOrWarning(for: record) else { continue }
             failures = await client.probe() ? 0 : failures + 1
             if failures == 0 { reachedAt = SystemClock.now() }
             self.state.withLock { $0.isReachable = failures <= client.addresses.count }
@@ -166,7 +190,9 @@ public final class ServerMigration: Sendable {
             MigrationPath.request("PUT", MigrationPath.writes, ""), timeout: timeout)
         var all: PassedWrites = await own
         for case let answer? in others.map(\.answer) {
-            if let writes = try? JSONDecoder().decode(PassedWrites.self, from: answer.body) { all.add(writes) }
+            do { all.add(try JSONDecoder().decode(PassedWrites.self, from: answer.body)) } catch {
+                self.warn(cannot: "read which writes another server has passed on", "status \(answer.status)")
+            }
         }
         return all
     }

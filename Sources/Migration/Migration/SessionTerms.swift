@@ -3,32 +3,45 @@ import Registry
 import Units
 
 /// The fields that end a session. The copy keeps them in a document beside it, because only Consul may end the session.
-struct SessionTerms: Codable {
+public struct SessionTerms: Codable {
     private var lockDelay: UInt64
     private var nodeChecks: [String]
     private var serviceChecks: [String]
     private var deletesKeys: Bool
 
-    static let kind: String = "migration-session"
+    public static let kind: String = "migration-session"
 
-    static func document(of session: Session) -> Document {
+    public static func document(of session: Session) throws -> Document {
         let terms: SessionTerms = .init(
             lockDelay: session.lockDelay.rawValue, nodeChecks: session.nodeChecks, serviceChecks: session.serviceChecks,
             deletesKeys: session.behavior == .delete)
         let encoder: JSONEncoder = .init()
         encoder.outputFormatting = .sortedKeys
         var document: Document = .init(
-            kind: self.kind, name: session.id, body: Array((try? encoder.encode(terms)) ?? Data()))
+            kind: self.kind, name: session.id, body: Array(try encoder.encode(terms)))
         document.createIndex = max(session.createIndex, 1)
         document.modifyIndex = document.createIndex
         return document
     }
 
-    /// Returns the session as Consul had it. Copies of older versions have no terms, and get Consul's defaults.
-    static func restored(_ copied: Session, in registry: Registry) -> Session {
-        let stored: SessionTerms? = registry.document(self.kind, namedExactly: copied.id).value.flatMap {
-            try? JSONDecoder().decode(Self.self, from: Data($0.body))
+    /// Returns the copy's sessions as Consul had them. Copies of older versions have no terms, and get Consul's defaults.
+    /// - Returns: also the ids of the sessions that have got the defaults because their terms can't be read.
+    public static func restoredSessions(in registry: Registry) -> (sessions: [Session], unreadable: [String]) {
+        var unreadable: [String] = []
+        let sessions: [Session] = registry.allSessions().value.map { copied in
+            let document: Document? = registry.document(self.kind, namedExactly: copied.id).value
+            do {
+                return self.restored(
+                    copied, try document.map { try JSONDecoder().decode(Self.self, from: Data($0.body)) })
+            } catch {
+                unreadable.append(copied.id)
+                return self.restored(copied, nil)
+            }
         }
+        return (sessions, unreadable)
+    }
+
+    private static func restored(_ copied: Session, _ stored: SessionTerms?) -> Session {
         var session: Session = copied
         session.ttl = min(GoDuration.parse(copied.ttlText) ?? .zero, .seconds(365 * 24 * 3600))
         session.lockDelay = stored.map { Nanoseconds($0.lockDelay) } ?? .seconds(15)

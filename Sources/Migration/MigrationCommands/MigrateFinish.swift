@@ -61,6 +61,11 @@ struct MigrateFinish: AsyncParsableCommand {
                 ImportText.section("Error! Consul stays the owner:", outcome.obstacles).dropFirst().joined(
                     separator: "\n"))
         }
+        if let names = outcome.uncheckedServers {
+            Output.error(
+                "Warning: the settings of these servers of Serai were not checked: \(names.joined(separator: ", ")). "
+                    + "Give them the access settings of the others before you start them.")
+        }
         if self.api.format == .json { return }
         if let age = outcome.copyAgeMilliseconds {
             return Output.line(

@@ -142,6 +142,7 @@ struct MigrateService: AsyncParsableCommand {
                 ["\($0)=", "\($0)=\(files.name)"]
             }
         }
+        files.warnOfManagementToken(in: Array(lines.joined().utf8), of: unit.dropIn("from-consul"))
         try SystemdUnit.write(lines.joined(separator: "\n") + "\n", to: unit.dropIn("from-consul"))
         try SystemdUnit.write(
             "# \(unit.name) runs the agent.\n[Unit]\nConditionPathExists=!\(files.state)\n",

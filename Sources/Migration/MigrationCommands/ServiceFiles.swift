@@ -5,6 +5,7 @@ import Files
 import FoundationEssentials
 import Glibc
 import Terminal
+import Units
 
 /// The files of a moved agent in the directories of Serai's package. Consul's files are only read. All calls block.
 struct ServiceFiles {
@@ -42,7 +43,16 @@ struct ServiceFiles {
     }
 
     /// The arguments of `serai agent`.
-    var arguments: [String] { self.machine.agent.arguments.map(self.translated) + ["-data-dir=\(self.data)"] }
+    var arguments: [String] { self.rewriting.arguments(self.machine.agent.arguments) + ["-data-dir=\(self.data)"] }
+
+    private var rewriting: ConfigurationCopy { .init(movePaths: self.translated) }
+
+    /// A service or a check may depend on the token, so only the operator can replace it.
+    func warnOfManagementToken(in bytes: [UInt8], of path: String) {
+        let token: [UInt8] = Array(self.machine.configuration.initialManagementToken.exposed.utf8)
+        guard !token.isEmpty, bytes.firstRange(of: token) != nil else { return }
+        Output.error("Warning: \(path) still has the management token. Replace it by a token with fewer permissions.")
+    }
 
     /// Replaces whole paths, and the directories at their beginning.
     func translated(_ text: String) -> String {
@@ -143,8 +153,9 @@ struct ServiceFiles {
         if isState ? from == self.machine.folder.joinFile : to.hasSuffix(".hcl") || to.hasSuffix(".json"),
             let text = String(validating: bytes, as: UTF8.self)
         {
-            bytes = Array(self.translated(text).utf8)
+            bytes = Array(self.rewriting.file(text).utf8)
         }
+        if !isState { self.warnOfManagementToken(in: bytes, of: to) }
         // An interrupted run may have written it.
         if FileManager.default.fileExists(atPath: to), try UserFiles.read(to) != bytes {
             throw CommandFailure("\(to) exists: move it aside")

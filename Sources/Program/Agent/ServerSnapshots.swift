@@ -4,6 +4,7 @@ import ClusterAPI
 import ConsulImport
 import HTTPAPI
 import Logging
+import MeshCA
 import NIOCore
 import NIOPosix
 import OperatorRoutes
@@ -38,14 +39,7 @@ struct ServerSnapshots: SnapshotAPI {
                     "the restore leaves out a part of Consul's backup",
                     metadata: ["what": "\(note.text)", "names": "\(note.names.first.joined(separator: ","))"])
             }
-            let root: MeshRoot? = backup.state.document(MeshAuthorityState.kind, MeshAuthorityState.name).value.flatMap
-            {
-                try? MeshAuthorityState(json: $0.body).roots(at: 0).active
-            }
-            // Older servers can open only P-256 keys.
-            if backup.imported != nil, root?.keyBits ?? 256 != 256 {
-                try await DocumentStore(self.server).prepareServers(for: Registry.followingChecksLevel)
-            }
+            if backup.imported != nil { try await DocumentStore(self.server).prepareServers(forRootIn: backup.state) }
             former = try await self.formerStates.keepPresent()
             self.logger.notice("the state from before the restore is kept", metadata: ["file": "\(former)"])
             return (backup.state, floor)

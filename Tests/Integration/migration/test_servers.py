@@ -81,6 +81,7 @@ def migrate(consul, observers, hosts):
         with observers.during(f"step: service of {machine}"):
             assert "serai-agent.service runs" in machine.shell(PAGE.block("migrate service").code).stdout
         assert machine.shell("pgrep -u consul", check=False).stdout == ""
+        assert json.loads(machine.shell("cat serai-agent.d/consul.json").stdout)["acl"]["tokens"]["master"] == ""
     assert {row.get("Session") for row in first.get("/v1/kv/held/?recurse")} == set(sessions)
     with observers.during("reboot"):
         first.kill()

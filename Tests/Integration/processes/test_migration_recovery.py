@@ -3,6 +3,8 @@
 """A migration has a way on when its token or all of Consul is lost."""
 
 import re
+import signal
+from concurrent.futures import ThreadPoolExecutor
 
 import advice
 import doctor
@@ -52,23 +54,38 @@ def test_a_cached_read_needs_no_server(cluster, consul):
     server.start()
 
 
+def offer_token(server, secret):
+    access = dict.fromkeys(["CACert", "ClientCert", "ClientKey", "TLSServerName"], "") | {"Token": secret}
+    return server.ask("/v1/operator/migration/token", "PUT", access, token=Token()).status
+
+
 def test_a_token_that_only_consul_knows_replaces_a_deleted_one(cluster, consul):
     old, server = consul.servers[0], cluster.any_server()
-
-    def replace(secret):
-        access = dict.fromkeys(["CACert", "ClientCert", "ClientKey", "TLSServerName"], "") | {"Token": secret}
-        return server.ask("/v1/operator/migration/token", "PUT", access, token=Token()).status
-
     first = consul.token(Policies=MANAGEMENT)
     server.serai("migrate", "start", "-consul", old.url, token=first)
-    assert replace(cluster.operator.secret) == 403
+    assert offer_token(server, cluster.operator.secret) == 403
     old.delete(f"/v1/acl/token/{first.accessor}")
     with pytest.raises(Failed, match=r"(?s)exit status 2: .*Give serai migrate start a valid management token"):
         advice.follow(cluster, server, doctor.finds(server, "migration-stalled"), token=cluster.operator)
     weak, second = consul.token('acl = "read"'), consul.token(Policies=MANAGEMENT)
-    assert {replace(secret) for secret in ("", " ", "anonymous", first.secret, weak.secret)} == {403}
+    assert {offer_token(server, secret) for secret in ("", " ", "anonymous", first.secret, weak.secret)} == {403}
     server.serai("migrate", "start", "-consul", old.url, token=second)
     eventually(lambda: "migration-stalled" not in report(consul))
+
+
+def test_a_look_up_at_a_silent_consul_is_bounded_and_logged(cluster, consul):
+    old, server = consul.servers[0], cluster.any_server()
+    old.send(signal.SIGSTOP)
+    with ThreadPoolExecutor(70) as pool:
+        try:
+            offers = [pool.submit(offer_token, server, "unknown") for _ in range(70)]
+            eventually(lambda: server.logged("can't look up more tokens"))
+            assert server.ask("/v1/agent/self", token=Token("unknown")).status == 429
+        finally:
+            old.send(signal.SIGCONT)
+    assert {offer.result() for offer in offers} >= {403, 429}
+    assert len(server.logged("can't look up more tokens")) == 1
+    eventually(lambda: "migration-" not in report(consul))
 
 
 def test_the_copy_becomes_the_owner_with_sessions_that_can_end(cluster, consul):
@@ -93,6 +110,9 @@ def test_the_copy_becomes_the_owner_with_sessions_that_can_end(cluster, consul):
     server.start()
     with pytest.raises(Failed, match=r"(?s)exit status 2: .*other records \d.*can't be reached"):
         advice.follow(cluster, server, doctor.finds(server, "migration-consul-unreachable"), token=cluster.operator)
+    assert offer_token(server, "unknown") == 503
+    assert server.ask("/v1/agent/self", token=Token("unknown")).status == 403
+    eventually(lambda: server.logged("can't look up a token in Consul"))
     assert re.search(r"-consul-is-lost .* is \d+ s old", server.serai("migrate", "finish", check=False).stderr)
     assert "old at the finish" in server.serai(*command).stdout
     assert "lock/failed" not in server.get("/v1/kv/lock/?keys")

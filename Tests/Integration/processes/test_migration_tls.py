@@ -96,3 +96,15 @@ def test_a_machine_that_waits_for_the_certificate_of_a_lost_consul_can_move(fold
         assert "add -force" in consul.move(machine, check=False).stderr
         consul.move(machine, "-force")
         assert eventually(lambda: certificate(machine, 8502))
+
+
+def test_a_finish_without_consul_names_the_servers_whose_protections_it_could_not_check(folder):
+    with Cluster(folder, OPEN.sized(servers=3, agents=0), ALLOW) as cluster:
+        cluster.expect("the migration can't")
+        with ConsulCluster(folder / "consul", cluster, agents=1) as consul:
+            consul.start_migration()
+            leader = cluster.leader()
+            down = next(server for server in cluster.servers if server.name != leader.name)
+            down.kill()
+            consul.kill(consul.servers[0])
+            assert f"were not checked: {down.name}." in leader.serai("migrate", "finish", "-consul-is-lost").stderr

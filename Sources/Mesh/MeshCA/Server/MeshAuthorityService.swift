@@ -223,16 +223,9 @@ public final class MeshAuthorityService: Sendable {
         withoutCrossSigning: Bool
     ) async throws(ClusterError) {
         try await self.cluster.compareClocks().demandAgreement()
-        let trial: MeshAuthority? = try? MeshAuthority(
-            clusterID: self.clusterID, material: MeshAuthorityMaterial(privateKey: material.privateKey),
-            sealer: self.sealer, now: self.clock())
-        // Older servers can open only P-256 keys.
-        if material.intermediateCertificate.isEmpty, (try? trial?.state.roots(at: 0))?.active?.keyBits ?? 256 != 256 {
-            try await DocumentStore(self.cluster, now: self.surroundings.now).prepareServers(
-                for: Registry.followingChecksLevel)
-        }
         if !self.awaitsVault { try await self.found() }
         let now = self.clock()
+        var isRotated: Bool = false
         try await self.change { authority, index throws(CertificatesError) in
             var next: MeshAuthority
             if let authority {
@@ -241,12 +234,12 @@ public final class MeshAuthorityService: Sendable {
                 next = try MeshAuthority(
                     clusterID: self.clusterID, settings: settings, material: material, sealer: self.sealer, now: now)
             }
-            let isRotated = try next.configure(
+            isRotated = try next.configure(
                 settings, material, withoutCrossSigning: withoutCrossSigning, at: index, now: now)
-            if isRotated { self.logger.notice("the mesh has a new root certificate") }
             if let written { try next.keep(config: written, at: index) }
             return next
         }
+        if isRotated { self.logger.notice("the mesh has a new root certificate") }
     }
 
     /// Stores a change that was made from an earlier state, because it needed Vault.
@@ -257,6 +250,7 @@ public final class MeshAuthorityService: Sendable {
         return (try? MeshAuthorityState(json: document.body)) == next.state
     }
 
+    /// Raises the feature level first if a new root's key needs that.
     /// - Parameter body: returns nil to change nothing. It may run several times.
     /// - Returns: the document after the change.
     @discardableResult
@@ -265,6 +259,7 @@ public final class MeshAuthorityService: Sendable {
     ) async throws(ClusterError) -> Document {
         let documents = DocumentStore(self.cluster, now: self.surroundings.now)
         var unchanged: Document?
+        var lacksLevel: Bool = false
         let outcome = try await documents.change(MeshAuthorityState.kind, MeshAuthorityState.name) {
             _, registry throws(ClusterError) in
             let stored = try self.state(in: registry)
@@ -272,6 +267,12 @@ public final class MeshAuthorityService: Sendable {
             do throws(CertificatesError) {
                 changed = try body(
                     stored.map { MeshAuthority($0.0, sealer: self.sealer) }, stored?.1.modifyIndex ?? 0)
+                if registry.featureLevel < MeshAuthorityState.largeRootKeysLevel,
+                    try changed?.state.holdsLargeRootKey() == true, try stored?.0.holdsLargeRootKey() != true
+                {
+                    lacksLevel = true
+                    return .keep
+                }
             } catch {
                 throw ClusterError(changingAuthority: error)
             }
@@ -281,6 +282,10 @@ public final class MeshAuthorityService: Sendable {
             }
             return .put(
                 Document(kind: MeshAuthorityState.kind, name: MeshAuthorityState.name, body: changed.state.json))
+        }
+        if lacksLevel {
+            try await documents.prepareServers(for: MeshAuthorityState.largeRootKeysLevel)
+            return try await self.change(body)
         }
         if let unchanged { return unchanged }
         if case .refused(let failure) = outcome { throw .refused(.failed, failure.text) }

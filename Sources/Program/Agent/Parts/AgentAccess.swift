@@ -35,7 +35,7 @@ struct AgentAccess: NodePart {
             let callers: ServerCallers = ServerCallers(
                 cluster: server, settings: configuration.access, slots: slots, uses: uses,
                 firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() },
-                awaitCopy: { await migration?.awaitCopy(ofToken: $0) })
+                awaitCopy: { await migration?.awaitCopy(ofToken: $0) ?? true })
             self.callers = callers
             self.storage = nil
             let secret = configuration.initialManagementToken
