@@ -226,8 +226,7 @@ enum CatalogHandlers {
             return near.sorted(
                 caller.narrowed(found, of: registry.instances(ofService: name)), in: registry, \.node.name)
         }
-        return try await api.readCached(request, isForEachCaller: true, index: { $0.serviceIndex(named: name) }, query)
-        { instances, mark in
+        let reply: @Sendable ([CatalogInstance], ReadHeaders) throws(APIError) -> APIResponse = { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 512) { writer in
                 let named = NamedDefaults(request)
                 writer.array(instances) {
@@ -235,6 +234,9 @@ enum CatalogHandlers {
                 }
             }
         }
+        if request.mergesDefaults { return try await api.readRegistrations(request, query, reply) }
+        return try await api.readCached(
+            request, isForEachCaller: true, index: { $0.serviceIndex(named: name) }, query, reply)
     }
 
     static func node(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
@@ -259,7 +261,7 @@ enum CatalogHandlers {
     static func nodeServices(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let name = try self.nodeName(request)
         let filter = try request.filter(.service)
-        return try await api.read(request, isCatalog: true, { $0.nodeServices(name) }) { found, mark in
+        return try await api.readRegistrations(request, { $0.nodeServices(name) }) { found, mark in
             .json(request, mark: mark) { writer in
                 writer.object { writer in
                     writer.key("Node")

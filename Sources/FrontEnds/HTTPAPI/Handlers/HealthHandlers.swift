@@ -18,9 +18,7 @@ enum HealthHandlers {
             let found = registry.health(ofService: name, tags: tags, passingOnly: passing)
             return near.sorted(caller.narrowed(found, of: registry.health(ofService: name)), in: registry, \.node.name)
         }
-        return try await api.readCached(
-            request, showsOutputs: true, isForEachCaller: true, index: { $0.serviceIndex(named: name) }, query
-        ) { instances, mark in
+        let reply: @Sendable ([ServiceHealth], ReadHeaders) throws(APIError) -> APIResponse = { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 1024) { writer in
                 writer.array(api.newest(instances)) { writer, instance in
                     guard meta.admits(instance.node), filter.admits(instance) else { return }
@@ -28,6 +26,9 @@ enum HealthHandlers {
                 }
             }
         }
+        if request.mergesDefaults { return try await api.readRegistrations(request, query, reply) }
+        return try await api.readCached(
+            request, showsOutputs: true, isForEachCaller: true, index: { $0.serviceIndex(named: name) }, query, reply)
     }
 
     static func node(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

@@ -21,7 +21,7 @@ enum MeshCatalogHandlers {
             }
             return near.sorted(endpoints, in: $0, \.node.name)
         }
-        return try await api.read(request, isCatalog: true, query) { instances, mark in
+        return try await api.readRegistrations(request, query) { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 512) { writer in
                 writer.array(instances) { if meta.admits($1.node), filter.admits($1) { $0.catalogInstance($1) } }
             }
@@ -50,7 +50,7 @@ enum MeshCatalogHandlers {
         let query: (Registry) throws(APIError) -> Answer<[ServiceHealth]> = {
             near.sorted(find($0), in: $0, \.node.name)
         }
-        return try await api.read(request, isCatalog: true, query) { instances, mark in
+        return try await api.readRegistrations(request, query) { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 1024) { writer in
                 writer.array(instances) { writer, instance in
                     if passing, instance.status != .passing { return }

@@ -39,9 +39,10 @@ extension ViewTopic {
 extension APIRequest {
     var mayBeStale: Bool { self.query.has("stale") && !self.query.has("consistent") }
 
-    /// True if a view can answer the request, provided that its route has one. Views don't contain the distances between nodes.
+    /// True if a view can answer the request, provided that its route has one. Views don't contain the distances between nodes,
+    /// and those of the catalog have no config entries.
     var asksForView: Bool {
-        guard !self.query.isEmpty, self.query["near"].isEmpty else { return false }
+        guard !self.query.isEmpty, self.query["near"].isEmpty, !self.mergesDefaults else { return false }
         return self.mayBeStale
             || (self.query.has("cached") && self.has(.acceptsCached) && !self.query.has("consistent"))
     }
