@@ -5,7 +5,7 @@ struct ConnectCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "connect", abstract: "Works with the service mesh",
         subcommands: [
-            ConnectCA.self, ConnectEnvoy.self, ConnectExplain.self, ConnectProxy.self,
+            ConnectCA.self, ConnectEnvoy.self, ConnectExplain.self, ConnectExpose.self, ConnectProxy.self,
             ConnectRedirectTraffic.self, ConnectStatus.self,
         ])
 }

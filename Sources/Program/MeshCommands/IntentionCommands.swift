@@ -46,7 +46,7 @@ extension IntentionRow {
     }
 }
 
-private enum IntentionPath {
+enum IntentionPath {
     static let all = "/v1/connect/intentions"
     static let exact = "/v1/connect/intentions/exact"
 
