@@ -10,6 +10,8 @@ final class ProxyState: Sendable {
     /// Connections from programs on this machine.
     let outbound: OpenConnections
     let logger: Logger
+    /// The listener for connections from the mesh; nil until it has opened.
+    let listener = Mutex<(any Channel)?>(nil)
     private let held = Mutex<ProxyCredentials?>(nil)
 
     /// The time limit for the TLS handshake.

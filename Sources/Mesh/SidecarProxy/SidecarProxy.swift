@@ -2,6 +2,7 @@ import APIAnswers
 import APIClient
 import Logging
 import NIOCore
+import Synchronization
 import Units
 
 /// The built-in sidecar proxy: mutual TLS for one service on the connection level, without Envoy. The agent's HTTP API
@@ -81,6 +82,9 @@ public actor SidecarProxy {
 
     /// The numbers of open connections from the mesh and from this machine.
     public var connections: (inbound: Int, outbound: Int) { self.run?.connections ?? (0, 0) }
+
+    /// True if the proxy accepts connections from the mesh.
+    public var isListening: Bool { self.run?.isListening ?? false }
 }
 
 /// Serves one definition.
@@ -112,6 +116,8 @@ private actor ProxyRun {
 
     nonisolated var connections: (inbound: Int, outbound: Int) { (self.state.inbound.count, self.state.outbound.count) }
 
+    nonisolated var isListening: Bool { self.state.listener.withLock { $0?.isActive ?? false } }
+
     func apply(_ wanted: [ProxyDefinition.Upstream]) {
         if self.isStopped { return }
         if self.tasks.isEmpty { self.begin() }
@@ -131,6 +137,8 @@ private actor ProxyRun {
         self.upstreams = [:]
         for task in tasks { task.cancel() }
         for task in tasks { await task.value }
+        // The listener refers to the state.
+        self.state.listener.withLock { $0 = nil }
         self.state.inbound.closeAll()
         self.state.outbound.closeAll()
     }
@@ -165,7 +173,9 @@ private actor ProxyRun {
             Task {
                 let listener = InboundListener(state: state, application: application, ports: ports)
                 await self.listen(address, for: "the mesh", mayOpen: { state.inbound.hasRules }) { group in
-                    try await listener.open(address, on: group)
+                    let channel: any Channel = try await listener.open(address, on: group)
+                    state.listener.withLock { $0 = channel }
+                    return channel
                 }
             },
         ]

@@ -19,7 +19,7 @@ struct ConnectProxy: AsyncParsableCommand {
     var proxyID: String?
     @Option(
         name: .customLong("service"),
-        help: .init("Run a proxy for this service without a registration of the proxy.", valueName: "name"))
+        help: .init("Run a proxy for this service from flags instead of a registration.", valueName: "name"))
     var service: String?
     @Option(
         name: .customLong("upstream"),
@@ -35,6 +35,13 @@ struct ConnectProxy: AsyncParsableCommand {
         name: .customLong("service-addr"),
         help: .init("With -service: address of the service itself.", valueName: "host:port"))
     var application: String?
+    @Flag(name: .customLong("register"), help: "With -listen: register the proxy at the agent while it runs.")
+    var register: Bool = false
+    @Option(
+        name: .customLong("register-id"),
+        help: .init("With -register: the end of the proxy's id, for several proxies at one agent.", valueName: "suffix")
+    )
+    var suffix: String = ""
     @Option(
         name: .customLong("log-level"), help: .init("trace, debug, info, warn or error.", valueName: "level"))
     var logLevel: String = "info"
@@ -49,7 +56,18 @@ struct ConnectProxy: AsyncParsableCommand {
         }
         logger.logLevel = level
         let proxy = SidecarProxy(api: agent, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
-        if let definition = try self.definition() {
+        let definition: ProxyDefinition? = try self.definition()
+        guard self.register || self.suffix.isEmpty else { throw CommandFailure("-register-id needs -register") }
+        if self.register {
+            let registration = try SelfRegistration(definition, suffix: self.suffix, agent: agent, logger: logger)
+            if let definition { await proxy.apply(definition) }
+            let keeping: Task<Void, any Error> = Task { try await registration.keep(for: proxy) }
+            let signals = Signals { _ in keeping.cancel() }
+            defer { withExtendedLifetime(signals) {} }
+            let result: Result<Void, any Error> = await keeping.result
+            await proxy.stop()
+            try result.get()
+        } else if let definition {
             await proxy.apply(definition)
             // Runs until a signal ends the process.
             while !Task.isCancelled { try await Task.sleep(for: .seconds(86_400)) }
