@@ -8,7 +8,7 @@ import Registry
 import Transport
 import Units
 
-/// The leader removes servers that are shut out, revokes replaced ones, and removes old records of joins.
+/// The leader removes servers that are shut out, revokes former ones, and removes old records of joins.
 struct AdmissionKeeper<Ports: MemberPorts>: RepeatedJob {
     let server: Ports
     let warnings: LogThrottle = LogThrottle()
@@ -16,13 +16,11 @@ struct AdmissionKeeper<Ports: MemberPorts>: RepeatedJob {
     var obeyed: UInt64?
     var counted: UInt64?
     var seconds: Int = 0
-    var replaced = ReplacedServers()
 
     mutating func work() async throws {
         self.seconds += 1
-        self.replaced.note(self.server.currentConfiguration) { [server] in server.hasRevoked($0.id) }
         guard self.server.isLeader, let view = self.server.currentView else { return }
-        if let old = self.replaced.waiting.first { await self.server.revoke(old, by: "leader") }
+        await self.revokeFormerServers(view.registry)
         let (shutOuts, joins): (UInt64, UInt64) = view.reading { registry in
             (
                 registry.documentIndex(ShutOut.kind),
@@ -37,6 +35,15 @@ struct AdmissionKeeper<Ports: MemberPorts>: RepeatedJob {
                 of: kind)
         }
         self.counted = joins
+    }
+
+    private func revokeFormerServers(_ registry: Registry) async {
+        // A shut-out decides about its server, because an operator can undo it.
+        for old in self.server.formerServers.members
+        where !registry.isRevoked(old.id) && Ledger(registry).shutOut(old.id) == nil {
+            guard self.server.isLeader, !self.server.currentConfiguration.contains(old.id) else { continue }
+            await self.server.revoke(old, by: "leader")
+        }
     }
 
     /// - Returns: true if nothing is left to do.

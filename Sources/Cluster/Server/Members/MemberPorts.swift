@@ -9,6 +9,7 @@ import Units
 /// Commands and jobs that change the members need this much of their server.
 public protocol MemberPorts: JobPorts, AgentPorts {
     var currentConfiguration: Configuration { get }
+    var formerServers: FormerServers { get }
     var ownAddress: String { get }
     var conflict: LogConflict? { get }
     var observations: PeerObservations { get }

@@ -14,6 +14,7 @@ import Transport
 import Units
 
 extension Server: MemberPorts {
+    public var formerServers: FormerServers { self.loop.published.withLock { $0.formerServers } }
     public var conflict: LogConflict? { self.loop.published.withLock { $0.conflict } }
 
     public func statusHere() async -> PeerRaftStatus {

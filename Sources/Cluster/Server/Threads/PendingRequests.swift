@@ -39,6 +39,7 @@ public struct Published: Sendable {
     /// The candidate that this server voted for in `term`.
     var vote: NodeID?
     public var configuration = Configuration.empty
+    public private(set) var formerServers = FormerServers()
     var lastLeaderContact = Instant.start
     var caughtUpAt: Instant = .start
     var isQuarantined: Bool = false
@@ -90,10 +91,17 @@ public struct Published: Sendable {
         self.term = replica.raft.term
         self.vote = replica.raft.vote
         self.configuration = replica.raft.configuration
+        if replica.raft.configurationIndex > self.formerServers.index { self.noteRemovals(replica) }
         self.lastLeaderContact = replica.raft.lastLeaderContact
         self.caughtUpAt = replica.raft.caughtUpAt
         self.isQuarantined = replica.raft.isQuarantined
         self.conflict = replica.raft.conflict
+    }
+
+    private mutating func noteRemovals(_ replica: Replica) {
+        self.formerServers.advance(
+            to: replica.raft.commitIndex, configuration: replica.raft.configuration(at:),
+            isRevoked: replica.registry.isRevoked)
     }
 }
 

@@ -17,6 +17,7 @@ import Units
 // Level 4: the product's code removes servers and heals them.
 extension SimulatedServer: MemberPorts {
     var currentConfiguration: Configuration { self.published.withLock { $0.configuration } }
+    var formerServers: FormerServers { self.published.withLock { $0.formerServers } }
     var ownAddress: String { self.world.addresses.address(of: self.node.slot) }
     var conflict: LogConflict? { self.published.withLock { $0.conflict } }
 
