@@ -106,7 +106,7 @@ struct MigrateCheck: AsyncParsableCommand {
             }
             if !found.warnings.isEmpty {
                 findings.report.remarks.add(
-                    "Change these files only after the finish. The way back needs them as they are")
+                    "Change these files only after the finish. A rollback needs them as they are")
             }
         }
         let settings: [String] = ConsulSettings.file(of: findings.settings).map {

@@ -11,7 +11,7 @@ private let isInterrupted: Atomic<Bool> = .init(false)
 
 struct MigrateFinish: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "finish", abstract: "Makes Serai the owner of all data. There is no way back after it",
+        commandName: "finish", abstract: "Makes Serai the owner of all data. It can't be rolled back",
         discussion: """
             Refuses while Consul has client agents or other writers. Then it holds writes for a moment, copies the rest, compares \
             both sides, and takes over. Ctrl-C cancels it. If this command ends in another way, Serai's leader goes on.

@@ -44,7 +44,7 @@ struct MigrateNode: AsyncParsableCommand {
     @Flag(
         name: .customLong("force"),
         help:
-            "Move although the HTTP port must close for a moment. Go back although the servers of Serai or Consul don't respond, or Consul's directory is read-only."
+            "Move although the HTTP port must close for a moment. Roll back although the servers of Serai or Consul don't respond, or Consul's directory is read-only."
     )
     var isForced: Bool = false
     @Flag(

@@ -202,7 +202,7 @@ extension ConfigurationKeys {
         rule("clock_skew_leeway", .text, "a duration: how much clocks may differ; negative for none", default: "60s"),
         .ignored(
             "\(AgentConfiguration.rules).allow_reuse",
-            "a JWT is valid until it expires, as in Consul, but never for the name of a living node"),
+            "a JWT is valid until it expires, as in Consul, but never for the name of a live node"),
     ]
 
     private static func rule(

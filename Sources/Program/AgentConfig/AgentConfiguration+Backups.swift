@@ -137,7 +137,7 @@ extension ConfigurationKeys {
         ),
         (
             "azure_blob_storage google_storage backup_destinations.azure_blob_storage backup_destinations.google_storage",
-            "backups go to a folder or to S3"
+            "backups go to a directory or to S3"
         ),
         ("aws_storage.s3_static_snapshot_name", "each backup has a name of its own"),
         ("aws_storage.s3_canned_acl", "the bucket's policy decides who may read backups"),

@@ -7,7 +7,7 @@ extension ConfigurationKeys {
     static let exposedPorts = "checks go straight to the service, not through its proxy"
     static let noFederation = "datacenters are not federated"
     static let ownTimeouts: String =
-        "a client may pause for 30 s in a request, for 60 s in an answer, and for 10 min between them"
+        "a client may pause for 30 s in a request, for 60 s in a response, and for 10 min between them"
     static let ownPings: String = "the agent always pings a silent Envoy"
     static let oneStore = "the log is always SQLite"
     static let notForUsers = "it is an internal setting, in Consul too"
@@ -101,7 +101,7 @@ extension ConfigurationKeys {
         .ignored("disable_anonymous_signature", "Serai never contacts an update service"),
         .ignored("disable_kv_key_validation", "keys can contain any bytes"),
         .ignored(
-            "discovery_max_stale", "each server answers reads; add `?stale` to those that should work without a leader"),
+            "discovery_max_stale", "each server serves reads; add `?stale` to those that should work without a leader"),
         .ignored("use_streaming_backend", "agents always use streaming"),
         .ignored("rpc", "enable_streaming", "agents always use streaming"),
         .ignored("cache", "entry_fetch_max_burst entry_fetch_rate", "there is no cache to fill"),

@@ -30,7 +30,8 @@ extension ConfigurationKeys {
             .init(path: "acl_master_token", newer: "acl.tokens.initial_management", note: turnsNothingOn, shape: .text),
             .init(
                 path: "acl_token", newer: "acl.tokens.default",
-                note: "; every request without a token gets the rights of this one", shape: .text, wasIgnored: true),
+                note: "; every request without a token gets the permissions of this one", shape: .text, wasIgnored: true
+            ),
             .init(path: "acl_agent_token", newer: "acl.tokens.agent", shape: .text, wasIgnored: true),
             .init(path: "acl_agent_master_token", newer: "acl.tokens.agent_recovery", shape: .text),
             .init(path: "acl_replication_token", newer: "acl.tokens.replication", shape: .text, wasIgnored: true),

@@ -109,7 +109,7 @@ extension ConfigurationKeys {
                 .live("\(place)cert_file", .text, words("PEM file with the certificate and its intermediates")),
                 .live("\(place)key_file", .text, words("PEM file with the private key")),
                 .live("\(place)ca_file", .text, words("PEM file with the CAs of client certificates")),
-                .live("\(place)ca_path", .text, words("folder with such files", isForXds: false)),
+                .live("\(place)ca_path", .text, words("directory with such files", isForXds: false)),
                 .live(
                     "\(place)verify_incoming", .flag,
                     words("clients must present a certificate", isForXds: !place.isEmpty)),
@@ -130,7 +130,7 @@ extension ConfigurationKeys {
             "tls.internal_rpc.ca_file", .text, default: "`tls.defaults`",
             "for `enable_agent_tls_for_checks`; `auto_config` finds the cluster's CA in it"),
         .live(
-            "tls.internal_rpc.ca_path", .text, default: "`tls.defaults`", "folder with such files"),
+            "tls.internal_rpc.ca_path", .text, default: "`tls.defaults`", "directory with such files"),
         .live(
             "tls.internal_rpc.cert_file", .text, default: "`tls.defaults`",
             "only for `enable_agent_tls_for_checks`"),

@@ -37,7 +37,7 @@ struct CatalogVisibility: Sendable {
         ProxySnapshot.Problem(
             summary: "a proxy gets no instances of an upstream",
             reason:
-                "its token lacks permission 'service:read' on \"\(service)\". Give it this right, or remove the upstream"
+                "its token lacks permission 'service:read' on \"\(service)\". Grant this permission, or remove the upstream"
         )
     }
 

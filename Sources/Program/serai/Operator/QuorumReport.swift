@@ -49,7 +49,7 @@ public struct QuorumReport {
             \(rows.joined(separator: "\n"))
             Until a majority is back, the cluster answers only ?stale reads. Start these servers again with their old disks. \
             Then nothing is lost, and their addresses may change. Only if that is impossible, use serai operator raft \
-            recover (docs/guides/recovery.md, "When a majority is lost").
+            recover (docs/guides/recovery.md, "When quorum is lost").
             """
     }
 }

@@ -62,7 +62,7 @@ struct SnapshotRestore: AsyncParsableCommand {
         try self.show(Document(Result: "Restored snapshot", Restored: true, Preview: preview, FormerState: former))
         if let former, preview?.changesNothing != true {
             Output.error(
-                "The state from before is kept in \(former), until the third restore after this one. To go back, restore that file."
+                "The state from before is kept in \(former), until the third restore after this one. To roll back, restore that file."
             )
         }
         // The agent's hints go to standard error, because programs compare standard output.
@@ -113,7 +113,7 @@ struct SnapshotRestore: AsyncParsableCommand {
     private func download(_ url: String) async throws -> BackupInput {
         let slash = url.lastIndex(of: "/") ?? url.startIndex
         let name = String(url[slash...].dropFirst())
-        let advice = "\(Invocation.programName) snapshot list s3://BUCKET/FOLDER shows the backups"
+        let advice = "\(Invocation.programName) snapshot list s3://BUCKET/PREFIX shows the backups"
         guard !name.isEmpty, url[..<slash].hasPrefix(S3Location.scheme) else {
             throw CommandFailure("Error opening snapshot file: \(url) names no backup; \(advice)")
         }
