@@ -43,6 +43,7 @@ public struct ProxyConfig: Sendable, Equatable {
             self.read(field.value, as: key, at: path)
         }
         self.dropValuesOutOfRange(at: path)
+        self.checkEdgeSettings(at: path)
         self.checkBootstrapValues(at: path)
         self.checkTracingTexts(at: path)
         // A gateway reports the addresses of its own registration when it listens.
@@ -59,6 +60,7 @@ public struct ProxyConfig: Sendable, Equatable {
             }
             value = read.value
         } catch {
+            if EdgeSettings.Key(rawValue: key.name) != nil { self.refusal = error.text }
             return self.ignore(path + key.name, error.text)
         }
         for unknown in reader.unknown { self.ignore(unknown, Self.unknown) }
@@ -69,7 +71,7 @@ public struct ProxyConfig: Sendable, Equatable {
                 return self.ignore(path + key.name, "\(quote(text)) is none of \(key.choices.joined(separator: ", "))")
             }
             self.values[key.name] = .string(text.asciiLowercased)
-        } else if case .integer(..<0) = value.content {
+        } else if case .integer(..<0) = value.content, EdgeSettings.Key(rawValue: key.name) == nil {
             // As in routes, a negative time limit means none.
             guard ["local_request_timeout_ms", "local_idle_timeout_ms"].contains(key.name) else {
                 return self.ignore(path + key.name, "it must not be negative")
@@ -99,12 +101,27 @@ extension ProxyConfig {
             self.values["bind_port"] = nil
             self.ignore(path + "bind_port", "\(port) is no port from 1 to 65535")
         }
+        if let size = self.values["max_request_headers_kb"]?.integer, size > ServiceSettings.largestRequestHeadersKB {
+            self.values["max_request_headers_kb"] = nil
+            self.ignore(
+                path + "max_request_headers_kb", "it must be at most \(ServiceSettings.largestRequestHeadersKB)")
+        }
         for name in ["enforcing_consecutive_5xx", "max_ejection_percent"] {
             guard var check = self.values["passive_health_check"]?.fields, let share = check[name]?.integer, share > 100
             else { continue }
             check[name] = nil
             self.values["passive_health_check"] = JSONValue(check)
             self.ignore(path + "passive_health_check." + name, "\(share) is no percentage")
+        }
+    }
+
+    private mutating func checkEdgeSettings(at path: String) {
+        for key in EdgeSettings.Key.allCases {
+            guard let problem = self.values[key.rawValue].flatMap(key.problem) else { continue }
+            // A wrong list trusts nobody. Without a list, that of the `proxy-defaults` would apply.
+            self.values[key.rawValue] = key == .trustedProxies ? .array([]) : nil
+            self.ignore(path + key.rawValue, problem)
+            self.refusal = "\(path)\(key.rawValue): \(problem)"
         }
     }
 
@@ -233,6 +250,8 @@ extension ProxyConfig {
             [.defaults, .gateway],
             EntryField.flags("envoy_gateway_no_default_bind", "envoy_gateway_bind_tagged_addresses"),
             EntryField.map("envoy_gateway_bind_addresses", EntryField.text("address"), EntryField.integers("port"))),
+        Self.group([.defaults, .gateway], EdgeSettings.fields),
+        Self.group([.defaults, .sidecar, .gateway], EntryField.integers("max_request_headers_kb")),
         Self.group(
             [.defaults], EntryField.text("opentelemetry_address"), [EntryField("opentelemetry_percent", .decimal)]),
         Self.group([.upstream], EntryField.text("balance_outbound_connections"), choices: ["exact_balance"]),
@@ -260,7 +279,6 @@ extension ProxyConfig {
         }
         return switch name {
         case "envoy_dns_discovery_type": "gateways always use all addresses of a host name (STRICT_DNS)"
-        case "max_request_headers_kb": "proxies keep their own limit"
         case "mesh_gateway": ConfigEntry.noMeshGateways
         default: Self.unknown
         }

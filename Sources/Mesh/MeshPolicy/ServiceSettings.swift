@@ -21,6 +21,10 @@ public struct ServiceSettings: Sendable, Equatable {
     public var localIdleTimeout: Nanoseconds?
     /// The number of simultaneous connections to each instance; 0 for no limit.
     public var maxInboundConnections = 0
+    /// The size of all headers of a request, in KiB; 0 for Envoy's default of 60.
+    public var maxRequestHeadersKB: Int = 0
+    /// Envoy refuses more.
+    static let largestRequestHeadersKB: Int = 8192
     /// True spreads the connections evenly over the proxy's threads (Envoy's `exact_balance`).
     public var balancesInboundConnections = false
     /// The settings for services that have no entry in `upstreams`.
@@ -64,6 +68,7 @@ public struct ServiceSettings: Sendable, Equatable {
             self.localIdleTimeout = config.milliseconds("local_idle_timeout_ms") ?? .zero
         }
         self.maxInboundConnections = config.integer("max_inbound_connections") ?? 0
+        self.maxRequestHeadersKB = config.integer("max_request_headers_kb") ?? 0
         self.balancesInboundConnections = config.text("balance_inbound_connections") == "exact_balance"
         if let timeout = config.milliseconds("connect_timeout_ms") { self.upstreamDefaults.connectTimeout = timeout }
         self.tracing = Tracing(config)
@@ -79,6 +84,7 @@ public struct ServiceSettings: Sendable, Equatable {
         if let timeout = fields.milliseconds("LocalConnectTimeoutMs") { self.localConnectTimeout = timeout }
         if let timeout = fields.milliseconds("LocalRequestTimeoutMs") { self.localRequestTimeout = timeout }
         if let limit = fields.integer("MaxInboundConnections") { self.maxInboundConnections = limit }
+        if let size = fields.integer("MaxRequestHeadersKB") { self.maxRequestHeadersKB = size }
         if fields.has("BalanceInboundConnections") {
             self.balancesInboundConnections = fields.text("BalanceInboundConnections") == "exact_balance"
         }

@@ -60,7 +60,10 @@ extension ProxySnapshot {
         case .api: self.note(reader.registry.apiGateway(self.registration.service)?.problems ?? [])
         case .ingress(let listeners): for listener in listeners { self.noteSharedHosts(listener) }
         }
-        if self.registration.kind != .sidecar { self.noteSettingsOfSidecars(reader) }
+        if self.registration.kind != .sidecar {
+            self.noteSettingsOfSidecars(reader)
+            self.noteEdgeSettings()
+        }
         for upstream in self.upstreams {
             self.noteUnusedParts(of: upstream, reader, facts)
             self.noteZeroLimits(of: upstream)
@@ -179,6 +182,12 @@ extension ProxySnapshot {
         let isIngress = if case .ingress = self.role { true } else { false }
         let ignored = reader.registry.ignoredSettings(ofGateway: self.registration.service, isIngress: isIngress)
         self.note(ignored.map { "\($0) has no effect on this gateway: it is for sidecars" })
+    }
+
+    private mutating func noteEdgeSettings() {
+        guard case .terminating = self.role else { return self.note(self.edgeSettings.problems) }
+        let keys: [String] = EdgeSettings.Key.allCases.map(\.rawValue).filter { self.registration.config[$0] != nil }
+        self.note(keys.map { "Config.\($0) has no effect: only API and ingress gateways read it" })
     }
 
     private mutating func noteSharedHosts(_ listener: IngressGateway.Listener) {

@@ -10,6 +10,7 @@ import HTTPAPI
 import HealthChecks
 import LocalAgent
 import Logging
+import MeshPolicy
 import Replica
 import Server
 import Sockets

@@ -5,6 +5,7 @@ import FoundationEssentials
 import HCL
 import HTTPAPI
 import LocalAgent
+import MeshPolicy
 import Raft
 import Registry
 import Replica

@@ -4,6 +4,7 @@ import DNSServer
 import Fairness
 import Glibc
 import HTTPAPI
+import MeshPolicy
 import Raft
 import Replica
 import Units

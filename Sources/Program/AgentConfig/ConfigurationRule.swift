@@ -1,3 +1,4 @@
+import MeshPolicy
 import Units
 
 /// The values that a key may have. A rule for a single key can be written in place:

@@ -1,3 +1,4 @@
+import MeshPolicy
 import NIOCore
 import Units
 

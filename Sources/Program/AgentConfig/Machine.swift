@@ -2,6 +2,7 @@ import CNIOLinux  // The compiler finds the socket addresses of C there first.
 import Files
 import FoundationEssentials
 import Glibc
+import MeshPolicy
 
 extension AgentConfiguration {
     /// Facts about the machine. They are a parameter, so that tests don't depend on the machine they run on.

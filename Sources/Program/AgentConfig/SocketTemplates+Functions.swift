@@ -1,3 +1,4 @@
+import MeshPolicy
 import Pattern
 import Units
 
@@ -102,8 +103,7 @@ extension SocketTemplates {
             return { one in tests.allSatisfy { $0(one) } }
         case "network":
             guard
-                let network = AddressRange(wanted)
-                    ?? IPAddress(wanted).flatMap({ AddressRange("\(wanted)/\($0.bytes.count * 8)") })
+                let network = AddressRange.orAddress(wanted)
             else { throw Failure(text: "\(wanted) is not a network such as 10.0.0.0/8") }
             return { network.contains($0.address) }
         case "rfc", "rfcs":

@@ -8,19 +8,19 @@ struct FieldReferenceTests {
 
     private func type(_ shape: EntryShape) -> String {
         switch shape {
-        case .text: "text"
-        case .flag: "true or false"
-        case .integer: "whole number"
+        case .text: "string"
+        case .flag: "boolean"
+        case .integer: "integer"
         case .decimal: "number"
         case .duration, .signedDuration: "duration"
-        case .texts: "list of texts"
-        case .integers: "list of whole numbers"
-        case .textMap: "texts by name"
+        case .texts: "list of strings"
+        case .integers: "list of integers"
+        case .textMap: "map of strings"
         case .anything: "any"
         case .settings: "block with any keys"
         case .object: "block"
         case .list: "list of blocks"
-        case .map: "blocks by name"
+        case .map: "map of blocks"
         }
     }
 

@@ -39,7 +39,7 @@ struct ResourceTests {
     @Test func unhealthyInstancesAreNeverABetterChoiceThanNone() throws {
         let cluster = try sidecar(.http).resources().read(.cluster, apiCluster, as: EnvoyCluster.self)
         #expect(cluster.commonLbConfig.hasHealthyPanicThreshold)
-        #expect(cluster.commonLbConfig.healthyPanicThreshold.value == 0)
+        #expect(cluster.commonLbConfig.healthyPanicThreshold.value == 1)
     }
 
     @Test(arguments: ServiceProtocol.allCases)

@@ -158,6 +158,11 @@ public nonisolated struct EnvoyHttpConnectionManager: @unchecked Sendable {
   /// Clears the value of `setCurrentClientCertDetails`. Subsequent reads from it will return its default value.
   public mutating func clearSetCurrentClientCertDetails() {_uniqueStorage()._setCurrentClientCertDetails = nil}
 
+  public var xffNumTrustedHops: UInt32 {
+    get {_storage._xffNumTrustedHops}
+    set {_uniqueStorage()._xffNumTrustedHops = newValue}
+  }
+
   public var upgradeConfigs: [EnvoyHttpConnectionManager.UpgradeConfig] {
     get {_storage._upgradeConfigs}
     set {_uniqueStorage()._upgradeConfigs = newValue}
@@ -172,6 +177,15 @@ public nonisolated struct EnvoyHttpConnectionManager: @unchecked Sendable {
   /// Clears the value of `streamIdleTimeout`. Subsequent reads from it will return its default value.
   public mutating func clearStreamIdleTimeout() {_uniqueStorage()._streamIdleTimeout = nil}
 
+  public var maxRequestHeadersKb: SwiftProtobuf.Google_Protobuf_UInt32Value {
+    get {_storage._maxRequestHeadersKb ?? SwiftProtobuf.Google_Protobuf_UInt32Value()}
+    set {_uniqueStorage()._maxRequestHeadersKb = newValue}
+  }
+  /// Returns true if `maxRequestHeadersKb` has been explicitly set.
+  public var hasMaxRequestHeadersKb: Bool {_storage._maxRequestHeadersKb != nil}
+  /// Clears the value of `maxRequestHeadersKb`. Subsequent reads from it will return its default value.
+  public mutating func clearMaxRequestHeadersKb() {_uniqueStorage()._maxRequestHeadersKb = nil}
+
   public var normalizePath: SwiftProtobuf.Google_Protobuf_BoolValue {
     get {_storage._normalizePath ?? SwiftProtobuf.Google_Protobuf_BoolValue()}
     set {_uniqueStorage()._normalizePath = newValue}
@@ -180,6 +194,11 @@ public nonisolated struct EnvoyHttpConnectionManager: @unchecked Sendable {
   public var hasNormalizePath: Bool {_storage._normalizePath != nil}
   /// Clears the value of `normalizePath`. Subsequent reads from it will return its default value.
   public mutating func clearNormalizePath() {_uniqueStorage()._normalizePath = nil}
+
+  public var preserveExternalRequestID: Bool {
+    get {_storage._preserveExternalRequestID}
+    set {_uniqueStorage()._preserveExternalRequestID = newValue}
+  }
 
   public var mergeSlashes: Bool {
     get {_storage._mergeSlashes}
@@ -207,6 +226,11 @@ public nonisolated struct EnvoyHttpConnectionManager: @unchecked Sendable {
   public var pathWithEscapedSlashesAction: EnvoyHttpConnectionManager.PathWithEscapedSlashesAction {
     get {_storage._pathWithEscapedSlashesAction}
     set {_uniqueStorage()._pathWithEscapedSlashesAction = newValue}
+  }
+
+  public var stripTrailingHostDot: Bool {
+    get {_storage._stripTrailingHostDot}
+    set {_uniqueStorage()._stripTrailingHostDot = newValue}
   }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -523,7 +547,7 @@ nonisolated extension EnvoyHttpFilter: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".HttpConnectionManager"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}codec_type\0\u{3}stat_prefix\0\u{1}rds\0\u{4}\u{2}http_filters\0\u{2}\u{2}tracing\0\u{3}http_protocol_options\0\u{3}http2_protocol_options\0\u{4}\u{4}access_log\0\u{3}use_remote_address\0\u{4}\u{2}forward_client_cert_details\0\u{3}set_current_client_cert_details\0\u{4}\u{6}upgrade_configs\0\u{3}stream_idle_timeout\0\u{4}\u{6}normalize_path\0\u{4}\u{3}merge_slashes\0\u{4}\u{2}common_http_protocol_options\0\u{4}\u{6}request_headers_timeout\0\u{4}\u{4}path_with_escaped_slashes_action\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}codec_type\0\u{3}stat_prefix\0\u{1}rds\0\u{4}\u{2}http_filters\0\u{2}\u{2}tracing\0\u{3}http_protocol_options\0\u{3}http2_protocol_options\0\u{4}\u{4}access_log\0\u{3}use_remote_address\0\u{4}\u{2}forward_client_cert_details\0\u{3}set_current_client_cert_details\0\u{4}\u{2}xff_num_trusted_hops\0\u{4}\u{4}upgrade_configs\0\u{3}stream_idle_timeout\0\u{4}\u{5}max_request_headers_kb\0\u{3}normalize_path\0\u{4}\u{2}preserve_external_request_id\0\u{3}merge_slashes\0\u{4}\u{2}common_http_protocol_options\0\u{4}\u{6}request_headers_timeout\0\u{4}\u{4}path_with_escaped_slashes_action\0\u{4}\u{2}strip_trailing_host_dot\0")
 
   fileprivate class _StorageClass {
     var _codecType: EnvoyHttpConnectionManager.CodecType = .auto
@@ -537,13 +561,17 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
     var _useRemoteAddress: SwiftProtobuf.Google_Protobuf_BoolValue? = nil
     var _forwardClientCertDetails: EnvoyHttpConnectionManager.ForwardClientCertDetails = .sanitize
     var _setCurrentClientCertDetails: EnvoyHttpConnectionManager.SetCurrentClientCertDetails? = nil
+    var _xffNumTrustedHops: UInt32 = 0
     var _upgradeConfigs: [EnvoyHttpConnectionManager.UpgradeConfig] = []
     var _streamIdleTimeout: SwiftProtobuf.Google_Protobuf_Duration? = nil
+    var _maxRequestHeadersKb: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
     var _normalizePath: SwiftProtobuf.Google_Protobuf_BoolValue? = nil
+    var _preserveExternalRequestID: Bool = false
     var _mergeSlashes: Bool = false
     var _commonHTTPProtocolOptions: EnvoyHttpProtocolOptions? = nil
     var _requestHeadersTimeout: SwiftProtobuf.Google_Protobuf_Duration? = nil
     var _pathWithEscapedSlashesAction: EnvoyHttpConnectionManager.PathWithEscapedSlashesAction = .implementationSpecificDefault
+    var _stripTrailingHostDot: Bool = false
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -565,13 +593,17 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
       _useRemoteAddress = source._useRemoteAddress
       _forwardClientCertDetails = source._forwardClientCertDetails
       _setCurrentClientCertDetails = source._setCurrentClientCertDetails
+      _xffNumTrustedHops = source._xffNumTrustedHops
       _upgradeConfigs = source._upgradeConfigs
       _streamIdleTimeout = source._streamIdleTimeout
+      _maxRequestHeadersKb = source._maxRequestHeadersKb
       _normalizePath = source._normalizePath
+      _preserveExternalRequestID = source._preserveExternalRequestID
       _mergeSlashes = source._mergeSlashes
       _commonHTTPProtocolOptions = source._commonHTTPProtocolOptions
       _requestHeadersTimeout = source._requestHeadersTimeout
       _pathWithEscapedSlashesAction = source._pathWithEscapedSlashesAction
+      _stripTrailingHostDot = source._stripTrailingHostDot
     }
   }
 
@@ -613,13 +645,17 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
         case 14: try { try decoder.decodeSingularMessageField(value: &_storage._useRemoteAddress) }()
         case 16: try { try decoder.decodeSingularEnumField(value: &_storage._forwardClientCertDetails) }()
         case 17: try { try decoder.decodeSingularMessageField(value: &_storage._setCurrentClientCertDetails) }()
+        case 19: try { try decoder.decodeSingularUInt32Field(value: &_storage._xffNumTrustedHops) }()
         case 23: try { try decoder.decodeRepeatedMessageField(value: &_storage._upgradeConfigs) }()
         case 24: try { try decoder.decodeSingularMessageField(value: &_storage._streamIdleTimeout) }()
+        case 29: try { try decoder.decodeSingularMessageField(value: &_storage._maxRequestHeadersKb) }()
         case 30: try { try decoder.decodeSingularMessageField(value: &_storage._normalizePath) }()
+        case 32: try { try decoder.decodeSingularBoolField(value: &_storage._preserveExternalRequestID) }()
         case 33: try { try decoder.decodeSingularBoolField(value: &_storage._mergeSlashes) }()
         case 35: try { try decoder.decodeSingularMessageField(value: &_storage._commonHTTPProtocolOptions) }()
         case 41: try { try decoder.decodeSingularMessageField(value: &_storage._requestHeadersTimeout) }()
         case 45: try { try decoder.decodeSingularEnumField(value: &_storage._pathWithEscapedSlashesAction) }()
+        case 47: try { try decoder.decodeSingularBoolField(value: &_storage._stripTrailingHostDot) }()
         default: break
         }
       }
@@ -665,15 +701,24 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
       try { if let v = _storage._setCurrentClientCertDetails {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 17)
       } }()
+      if _storage._xffNumTrustedHops != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._xffNumTrustedHops, fieldNumber: 19)
+      }
       if !_storage._upgradeConfigs.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._upgradeConfigs, fieldNumber: 23)
       }
       try { if let v = _storage._streamIdleTimeout {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 24)
       } }()
+      try { if let v = _storage._maxRequestHeadersKb {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 29)
+      } }()
       try { if let v = _storage._normalizePath {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 30)
       } }()
+      if _storage._preserveExternalRequestID != false {
+        try visitor.visitSingularBoolField(value: _storage._preserveExternalRequestID, fieldNumber: 32)
+      }
       if _storage._mergeSlashes != false {
         try visitor.visitSingularBoolField(value: _storage._mergeSlashes, fieldNumber: 33)
       }
@@ -685,6 +730,9 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
       } }()
       if _storage._pathWithEscapedSlashesAction != .implementationSpecificDefault {
         try visitor.visitSingularEnumField(value: _storage._pathWithEscapedSlashesAction, fieldNumber: 45)
+      }
+      if _storage._stripTrailingHostDot != false {
+        try visitor.visitSingularBoolField(value: _storage._stripTrailingHostDot, fieldNumber: 47)
       }
     }
     try unknownFields.traverse(visitor: &visitor)
@@ -706,13 +754,17 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
         if _storage._useRemoteAddress != rhs_storage._useRemoteAddress {return false}
         if _storage._forwardClientCertDetails != rhs_storage._forwardClientCertDetails {return false}
         if _storage._setCurrentClientCertDetails != rhs_storage._setCurrentClientCertDetails {return false}
+        if _storage._xffNumTrustedHops != rhs_storage._xffNumTrustedHops {return false}
         if _storage._upgradeConfigs != rhs_storage._upgradeConfigs {return false}
         if _storage._streamIdleTimeout != rhs_storage._streamIdleTimeout {return false}
+        if _storage._maxRequestHeadersKb != rhs_storage._maxRequestHeadersKb {return false}
         if _storage._normalizePath != rhs_storage._normalizePath {return false}
+        if _storage._preserveExternalRequestID != rhs_storage._preserveExternalRequestID {return false}
         if _storage._mergeSlashes != rhs_storage._mergeSlashes {return false}
         if _storage._commonHTTPProtocolOptions != rhs_storage._commonHTTPProtocolOptions {return false}
         if _storage._requestHeadersTimeout != rhs_storage._requestHeadersTimeout {return false}
         if _storage._pathWithEscapedSlashesAction != rhs_storage._pathWithEscapedSlashesAction {return false}
+        if _storage._stripTrailingHostDot != rhs_storage._stripTrailingHostDot {return false}
         return true
       }
       if !storagesAreEqual {return false}

@@ -63,6 +63,8 @@ public nonisolated struct EnvoyFilterChainMatch: Sendable {
 
   public var serverNames: [String] = []
 
+  public var directSourcePrefixRanges: [EnvoyCidrRange] = []
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -211,69 +213,99 @@ public nonisolated struct EnvoyFilterChain: Sendable {
   fileprivate var _transportSocketConnectTimeout: SwiftProtobuf.Google_Protobuf_Duration? = nil
 }
 
-public nonisolated struct EnvoyListener: Sendable {
+public nonisolated struct EnvoyListener: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  public var name: String = String()
+  public var name: String {
+    get {_storage._name}
+    set {_uniqueStorage()._name = newValue}
+  }
 
   public var address: EnvoyAddress {
-    get {_address ?? EnvoyAddress()}
-    set {_address = newValue}
+    get {_storage._address ?? EnvoyAddress()}
+    set {_uniqueStorage()._address = newValue}
   }
   /// Returns true if `address` has been explicitly set.
-  public var hasAddress: Bool {self._address != nil}
+  public var hasAddress: Bool {_storage._address != nil}
   /// Clears the value of `address`. Subsequent reads from it will return its default value.
-  public mutating func clearAddress() {self._address = nil}
+  public mutating func clearAddress() {_uniqueStorage()._address = nil}
 
-  public var filterChains: [EnvoyFilterChain] = []
+  public var filterChains: [EnvoyFilterChain] {
+    get {_storage._filterChains}
+    set {_uniqueStorage()._filterChains = newValue}
+  }
 
   public var perConnectionBufferLimitBytes: SwiftProtobuf.Google_Protobuf_UInt32Value {
-    get {_perConnectionBufferLimitBytes ?? SwiftProtobuf.Google_Protobuf_UInt32Value()}
-    set {_perConnectionBufferLimitBytes = newValue}
+    get {_storage._perConnectionBufferLimitBytes ?? SwiftProtobuf.Google_Protobuf_UInt32Value()}
+    set {_uniqueStorage()._perConnectionBufferLimitBytes = newValue}
   }
   /// Returns true if `perConnectionBufferLimitBytes` has been explicitly set.
-  public var hasPerConnectionBufferLimitBytes: Bool {self._perConnectionBufferLimitBytes != nil}
+  public var hasPerConnectionBufferLimitBytes: Bool {_storage._perConnectionBufferLimitBytes != nil}
   /// Clears the value of `perConnectionBufferLimitBytes`. Subsequent reads from it will return its default value.
-  public mutating func clearPerConnectionBufferLimitBytes() {self._perConnectionBufferLimitBytes = nil}
+  public mutating func clearPerConnectionBufferLimitBytes() {_uniqueStorage()._perConnectionBufferLimitBytes = nil}
 
-  public var listenerFilters: [EnvoyListenerFilter] = []
+  public var listenerFilters: [EnvoyListenerFilter] {
+    get {_storage._listenerFilters}
+    set {_uniqueStorage()._listenerFilters = newValue}
+  }
 
-  public var socketOptions: [EnvoySocketOption] = []
+  public var socketOptions: [EnvoySocketOption] {
+    get {_storage._socketOptions}
+    set {_uniqueStorage()._socketOptions = newValue}
+  }
 
   public var listenerFiltersTimeout: SwiftProtobuf.Google_Protobuf_Duration {
-    get {_listenerFiltersTimeout ?? SwiftProtobuf.Google_Protobuf_Duration()}
-    set {_listenerFiltersTimeout = newValue}
+    get {_storage._listenerFiltersTimeout ?? SwiftProtobuf.Google_Protobuf_Duration()}
+    set {_uniqueStorage()._listenerFiltersTimeout = newValue}
   }
   /// Returns true if `listenerFiltersTimeout` has been explicitly set.
-  public var hasListenerFiltersTimeout: Bool {self._listenerFiltersTimeout != nil}
+  public var hasListenerFiltersTimeout: Bool {_storage._listenerFiltersTimeout != nil}
   /// Clears the value of `listenerFiltersTimeout`. Subsequent reads from it will return its default value.
-  public mutating func clearListenerFiltersTimeout() {self._listenerFiltersTimeout = nil}
+  public mutating func clearListenerFiltersTimeout() {_uniqueStorage()._listenerFiltersTimeout = nil}
 
-  public var trafficDirection: EnvoyTrafficDirection = .unspecified
+  public var trafficDirection: EnvoyTrafficDirection {
+    get {_storage._trafficDirection}
+    set {_uniqueStorage()._trafficDirection = newValue}
+  }
 
-  public var continueOnListenerFiltersTimeout: Bool = false
+  public var continueOnListenerFiltersTimeout: Bool {
+    get {_storage._continueOnListenerFiltersTimeout}
+    set {_uniqueStorage()._continueOnListenerFiltersTimeout = newValue}
+  }
 
   public var connectionBalanceConfig: EnvoyListener.ConnectionBalanceConfig {
-    get {_connectionBalanceConfig ?? EnvoyListener.ConnectionBalanceConfig()}
-    set {_connectionBalanceConfig = newValue}
+    get {_storage._connectionBalanceConfig ?? EnvoyListener.ConnectionBalanceConfig()}
+    set {_uniqueStorage()._connectionBalanceConfig = newValue}
   }
   /// Returns true if `connectionBalanceConfig` has been explicitly set.
-  public var hasConnectionBalanceConfig: Bool {self._connectionBalanceConfig != nil}
+  public var hasConnectionBalanceConfig: Bool {_storage._connectionBalanceConfig != nil}
   /// Clears the value of `connectionBalanceConfig`. Subsequent reads from it will return its default value.
-  public mutating func clearConnectionBalanceConfig() {self._connectionBalanceConfig = nil}
+  public mutating func clearConnectionBalanceConfig() {_uniqueStorage()._connectionBalanceConfig = nil}
 
-  public var accessLog: [EnvoyAccessLog] = []
+  public var accessLog: [EnvoyAccessLog] {
+    get {_storage._accessLog}
+    set {_uniqueStorage()._accessLog = newValue}
+  }
+
+  public var defaultFilterChain: EnvoyFilterChain {
+    get {_storage._defaultFilterChain ?? EnvoyFilterChain()}
+    set {_uniqueStorage()._defaultFilterChain = newValue}
+  }
+  /// Returns true if `defaultFilterChain` has been explicitly set.
+  public var hasDefaultFilterChain: Bool {_storage._defaultFilterChain != nil}
+  /// Clears the value of `defaultFilterChain`. Subsequent reads from it will return its default value.
+  public mutating func clearDefaultFilterChain() {_uniqueStorage()._defaultFilterChain = nil}
 
   public var filterChainMatcher: EnvoyMatcher {
-    get {_filterChainMatcher ?? EnvoyMatcher()}
-    set {_filterChainMatcher = newValue}
+    get {_storage._filterChainMatcher ?? EnvoyMatcher()}
+    set {_uniqueStorage()._filterChainMatcher = newValue}
   }
   /// Returns true if `filterChainMatcher` has been explicitly set.
-  public var hasFilterChainMatcher: Bool {self._filterChainMatcher != nil}
+  public var hasFilterChainMatcher: Bool {_storage._filterChainMatcher != nil}
   /// Clears the value of `filterChainMatcher`. Subsequent reads from it will return its default value.
-  public mutating func clearFilterChainMatcher() {self._filterChainMatcher = nil}
+  public mutating func clearFilterChainMatcher() {_uniqueStorage()._filterChainMatcher = nil}
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -314,11 +346,7 @@ public nonisolated struct EnvoyListener: Sendable {
 
   public init() {}
 
-  fileprivate var _address: EnvoyAddress? = nil
-  fileprivate var _perConnectionBufferLimitBytes: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
-  fileprivate var _listenerFiltersTimeout: SwiftProtobuf.Google_Protobuf_Duration? = nil
-  fileprivate var _connectionBalanceConfig: EnvoyListener.ConnectionBalanceConfig? = nil
-  fileprivate var _filterChainMatcher: EnvoyMatcher? = nil
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
@@ -399,7 +427,7 @@ nonisolated extension EnvoyFilter: SwiftProtobuf.Message, SwiftProtobuf._Message
 
 nonisolated extension EnvoyFilterChainMatch: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FilterChainMatch"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}\u{b}server_names\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}\u{b}server_names\0\u{4}\u{2}direct_source_prefix_ranges\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -408,6 +436,7 @@ nonisolated extension EnvoyFilterChainMatch: SwiftProtobuf.Message, SwiftProtobu
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 11: try { try decoder.decodeRepeatedStringField(value: &self.serverNames) }()
+      case 13: try { try decoder.decodeRepeatedMessageField(value: &self.directSourcePrefixRanges) }()
       default: break
       }
     }
@@ -417,11 +446,15 @@ nonisolated extension EnvoyFilterChainMatch: SwiftProtobuf.Message, SwiftProtobu
     if !self.serverNames.isEmpty {
       try visitor.visitRepeatedStringField(value: self.serverNames, fieldNumber: 11)
     }
+    if !self.directSourcePrefixRanges.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.directSourcePrefixRanges, fieldNumber: 13)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: EnvoyFilterChainMatch, rhs: EnvoyFilterChainMatch) -> Bool {
     if lhs.serverNames != rhs.serverNames {return false}
+    if lhs.directSourcePrefixRanges != rhs.directSourcePrefixRanges {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -689,88 +722,153 @@ nonisolated extension EnvoyFilterChain: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension EnvoyListener: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Listener"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}address\0\u{3}filter_chains\0\u{4}\u{2}per_connection_buffer_limit_bytes\0\u{4}\u{4}listener_filters\0\u{4}\u{4}socket_options\0\u{4}\u{2}listener_filters_timeout\0\u{3}traffic_direction\0\u{3}continue_on_listener_filters_timeout\0\u{4}\u{3}connection_balance_config\0\u{4}\u{2}access_log\0\u{4}\u{a}filter_chain_matcher\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}address\0\u{3}filter_chains\0\u{4}\u{2}per_connection_buffer_limit_bytes\0\u{4}\u{4}listener_filters\0\u{4}\u{4}socket_options\0\u{4}\u{2}listener_filters_timeout\0\u{3}traffic_direction\0\u{3}continue_on_listener_filters_timeout\0\u{4}\u{3}connection_balance_config\0\u{4}\u{2}access_log\0\u{4}\u{3}default_filter_chain\0\u{4}\u{7}filter_chain_matcher\0")
+
+  fileprivate class _StorageClass {
+    var _name: String = String()
+    var _address: EnvoyAddress? = nil
+    var _filterChains: [EnvoyFilterChain] = []
+    var _perConnectionBufferLimitBytes: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
+    var _listenerFilters: [EnvoyListenerFilter] = []
+    var _socketOptions: [EnvoySocketOption] = []
+    var _listenerFiltersTimeout: SwiftProtobuf.Google_Protobuf_Duration? = nil
+    var _trafficDirection: EnvoyTrafficDirection = .unspecified
+    var _continueOnListenerFiltersTimeout: Bool = false
+    var _connectionBalanceConfig: EnvoyListener.ConnectionBalanceConfig? = nil
+    var _accessLog: [EnvoyAccessLog] = []
+    var _defaultFilterChain: EnvoyFilterChain? = nil
+    var _filterChainMatcher: EnvoyMatcher? = nil
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _name = source._name
+      _address = source._address
+      _filterChains = source._filterChains
+      _perConnectionBufferLimitBytes = source._perConnectionBufferLimitBytes
+      _listenerFilters = source._listenerFilters
+      _socketOptions = source._socketOptions
+      _listenerFiltersTimeout = source._listenerFiltersTimeout
+      _trafficDirection = source._trafficDirection
+      _continueOnListenerFiltersTimeout = source._continueOnListenerFiltersTimeout
+      _connectionBalanceConfig = source._connectionBalanceConfig
+      _accessLog = source._accessLog
+      _defaultFilterChain = source._defaultFilterChain
+      _filterChainMatcher = source._filterChainMatcher
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
-      case 2: try { try decoder.decodeSingularMessageField(value: &self._address) }()
-      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.filterChains) }()
-      case 5: try { try decoder.decodeSingularMessageField(value: &self._perConnectionBufferLimitBytes) }()
-      case 9: try { try decoder.decodeRepeatedMessageField(value: &self.listenerFilters) }()
-      case 13: try { try decoder.decodeRepeatedMessageField(value: &self.socketOptions) }()
-      case 15: try { try decoder.decodeSingularMessageField(value: &self._listenerFiltersTimeout) }()
-      case 16: try { try decoder.decodeSingularEnumField(value: &self.trafficDirection) }()
-      case 17: try { try decoder.decodeSingularBoolField(value: &self.continueOnListenerFiltersTimeout) }()
-      case 20: try { try decoder.decodeSingularMessageField(value: &self._connectionBalanceConfig) }()
-      case 22: try { try decoder.decodeRepeatedMessageField(value: &self.accessLog) }()
-      case 32: try { try decoder.decodeSingularMessageField(value: &self._filterChainMatcher) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularStringField(value: &_storage._name) }()
+        case 2: try { try decoder.decodeSingularMessageField(value: &_storage._address) }()
+        case 3: try { try decoder.decodeRepeatedMessageField(value: &_storage._filterChains) }()
+        case 5: try { try decoder.decodeSingularMessageField(value: &_storage._perConnectionBufferLimitBytes) }()
+        case 9: try { try decoder.decodeRepeatedMessageField(value: &_storage._listenerFilters) }()
+        case 13: try { try decoder.decodeRepeatedMessageField(value: &_storage._socketOptions) }()
+        case 15: try { try decoder.decodeSingularMessageField(value: &_storage._listenerFiltersTimeout) }()
+        case 16: try { try decoder.decodeSingularEnumField(value: &_storage._trafficDirection) }()
+        case 17: try { try decoder.decodeSingularBoolField(value: &_storage._continueOnListenerFiltersTimeout) }()
+        case 20: try { try decoder.decodeSingularMessageField(value: &_storage._connectionBalanceConfig) }()
+        case 22: try { try decoder.decodeRepeatedMessageField(value: &_storage._accessLog) }()
+        case 25: try { try decoder.decodeSingularMessageField(value: &_storage._defaultFilterChain) }()
+        case 32: try { try decoder.decodeSingularMessageField(value: &_storage._filterChainMatcher) }()
+        default: break
+        }
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if !self.name.isEmpty {
-      try visitor.visitSingularStringField(value: self.name, fieldNumber: 1)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if !_storage._name.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._name, fieldNumber: 1)
+      }
+      try { if let v = _storage._address {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+      } }()
+      if !_storage._filterChains.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._filterChains, fieldNumber: 3)
+      }
+      try { if let v = _storage._perConnectionBufferLimitBytes {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+      } }()
+      if !_storage._listenerFilters.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._listenerFilters, fieldNumber: 9)
+      }
+      if !_storage._socketOptions.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._socketOptions, fieldNumber: 13)
+      }
+      try { if let v = _storage._listenerFiltersTimeout {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 15)
+      } }()
+      if _storage._trafficDirection != .unspecified {
+        try visitor.visitSingularEnumField(value: _storage._trafficDirection, fieldNumber: 16)
+      }
+      if _storage._continueOnListenerFiltersTimeout != false {
+        try visitor.visitSingularBoolField(value: _storage._continueOnListenerFiltersTimeout, fieldNumber: 17)
+      }
+      try { if let v = _storage._connectionBalanceConfig {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
+      } }()
+      if !_storage._accessLog.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._accessLog, fieldNumber: 22)
+      }
+      try { if let v = _storage._defaultFilterChain {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 25)
+      } }()
+      try { if let v = _storage._filterChainMatcher {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 32)
+      } }()
     }
-    try { if let v = self._address {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
-    } }()
-    if !self.filterChains.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.filterChains, fieldNumber: 3)
-    }
-    try { if let v = self._perConnectionBufferLimitBytes {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
-    } }()
-    if !self.listenerFilters.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.listenerFilters, fieldNumber: 9)
-    }
-    if !self.socketOptions.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.socketOptions, fieldNumber: 13)
-    }
-    try { if let v = self._listenerFiltersTimeout {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 15)
-    } }()
-    if self.trafficDirection != .unspecified {
-      try visitor.visitSingularEnumField(value: self.trafficDirection, fieldNumber: 16)
-    }
-    if self.continueOnListenerFiltersTimeout != false {
-      try visitor.visitSingularBoolField(value: self.continueOnListenerFiltersTimeout, fieldNumber: 17)
-    }
-    try { if let v = self._connectionBalanceConfig {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
-    } }()
-    if !self.accessLog.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.accessLog, fieldNumber: 22)
-    }
-    try { if let v = self._filterChainMatcher {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 32)
-    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: EnvoyListener, rhs: EnvoyListener) -> Bool {
-    if lhs.name != rhs.name {return false}
-    if lhs._address != rhs._address {return false}
-    if lhs.filterChains != rhs.filterChains {return false}
-    if lhs._perConnectionBufferLimitBytes != rhs._perConnectionBufferLimitBytes {return false}
-    if lhs.listenerFilters != rhs.listenerFilters {return false}
-    if lhs.socketOptions != rhs.socketOptions {return false}
-    if lhs._listenerFiltersTimeout != rhs._listenerFiltersTimeout {return false}
-    if lhs.trafficDirection != rhs.trafficDirection {return false}
-    if lhs.continueOnListenerFiltersTimeout != rhs.continueOnListenerFiltersTimeout {return false}
-    if lhs._connectionBalanceConfig != rhs._connectionBalanceConfig {return false}
-    if lhs.accessLog != rhs.accessLog {return false}
-    if lhs._filterChainMatcher != rhs._filterChainMatcher {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._name != rhs_storage._name {return false}
+        if _storage._address != rhs_storage._address {return false}
+        if _storage._filterChains != rhs_storage._filterChains {return false}
+        if _storage._perConnectionBufferLimitBytes != rhs_storage._perConnectionBufferLimitBytes {return false}
+        if _storage._listenerFilters != rhs_storage._listenerFilters {return false}
+        if _storage._socketOptions != rhs_storage._socketOptions {return false}
+        if _storage._listenerFiltersTimeout != rhs_storage._listenerFiltersTimeout {return false}
+        if _storage._trafficDirection != rhs_storage._trafficDirection {return false}
+        if _storage._continueOnListenerFiltersTimeout != rhs_storage._continueOnListenerFiltersTimeout {return false}
+        if _storage._connectionBalanceConfig != rhs_storage._connectionBalanceConfig {return false}
+        if _storage._accessLog != rhs_storage._accessLog {return false}
+        if _storage._defaultFilterChain != rhs_storage._defaultFilterChain {return false}
+        if _storage._filterChainMatcher != rhs_storage._filterChainMatcher {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

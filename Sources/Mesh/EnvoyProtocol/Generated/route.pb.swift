@@ -540,6 +540,81 @@ public nonisolated struct EnvoyRouteAction: @unchecked Sendable {
   fileprivate var _storage = _StorageClass.defaultInstance
 }
 
+public nonisolated struct EnvoyRedirectAction: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var responseCode: EnvoyRedirectAction.RedirectResponseCode = .movedPermanently
+
+  public var schemeRewriteSpecifier: EnvoyRedirectAction.OneOf_SchemeRewriteSpecifier? = nil
+
+  public var httpsRedirect: Bool {
+    get {
+      if case .httpsRedirect(let v)? = schemeRewriteSpecifier {return v}
+      return false
+    }
+    set {schemeRewriteSpecifier = .httpsRedirect(newValue)}
+  }
+
+  public var portRedirect: UInt32 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public nonisolated enum OneOf_SchemeRewriteSpecifier: Equatable, Sendable {
+    case httpsRedirect(Bool)
+
+  }
+
+  public nonisolated enum RedirectResponseCode: SwiftProtobuf.Enum, Swift.CaseIterable {
+    public typealias RawValue = Int
+    case movedPermanently // = 0
+    case found // = 1
+    case seeOther // = 2
+    case temporaryRedirect // = 3
+    case permanentRedirect // = 4
+    case UNRECOGNIZED(Int)
+
+    public init() {
+      self = .movedPermanently
+    }
+
+    public init?(rawValue: Int) {
+      switch rawValue {
+      case 0: self = .movedPermanently
+      case 1: self = .found
+      case 2: self = .seeOther
+      case 3: self = .temporaryRedirect
+      case 4: self = .permanentRedirect
+      default: self = .UNRECOGNIZED(rawValue)
+      }
+    }
+
+    public var rawValue: Int {
+      switch self {
+      case .movedPermanently: return 0
+      case .found: return 1
+      case .seeOther: return 2
+      case .temporaryRedirect: return 3
+      case .permanentRedirect: return 4
+      case .UNRECOGNIZED(let i): return i
+      }
+    }
+
+    // The compiler won't synthesize support with the UNRECOGNIZED case.
+    public static let allCases: [EnvoyRedirectAction.RedirectResponseCode] = [
+      .movedPermanently,
+      .found,
+      .seeOther,
+      .temporaryRedirect,
+      .permanentRedirect,
+    ]
+
+  }
+
+  public init() {}
+}
+
 public nonisolated struct EnvoyRoute: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -564,6 +639,14 @@ public nonisolated struct EnvoyRoute: Sendable {
     set {action = .route(newValue)}
   }
 
+  public var redirect: EnvoyRedirectAction {
+    get {
+      if case .redirect(let v)? = action {return v}
+      return EnvoyRedirectAction()
+    }
+    set {action = .redirect(newValue)}
+  }
+
   public var requestHeadersToAdd: [EnvoyHeaderValueOption] = []
 
   public var responseHeadersToAdd: [EnvoyHeaderValueOption] = []
@@ -578,6 +661,7 @@ public nonisolated struct EnvoyRoute: Sendable {
 
   public nonisolated enum OneOf_Action: Equatable, Sendable {
     case route(EnvoyRouteAction)
+    case redirect(EnvoyRedirectAction)
 
   }
 
@@ -1566,9 +1650,64 @@ nonisolated extension EnvoyRouteAction.HashPolicy.QueryParameter: SwiftProtobuf.
   }
 }
 
+nonisolated extension EnvoyRedirectAction: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".RedirectAction"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}\u{3}response_code\0\u{3}https_redirect\0\u{4}\u{4}port_redirect\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 3: try { try decoder.decodeSingularEnumField(value: &self.responseCode) }()
+      case 4: try {
+        var v: Bool?
+        try decoder.decodeSingularBoolField(value: &v)
+        if let v = v {
+          if self.schemeRewriteSpecifier != nil {try decoder.handleConflictingOneOf()}
+          self.schemeRewriteSpecifier = .httpsRedirect(v)
+        }
+      }()
+      case 8: try { try decoder.decodeSingularUInt32Field(value: &self.portRedirect) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if self.responseCode != .movedPermanently {
+      try visitor.visitSingularEnumField(value: self.responseCode, fieldNumber: 3)
+    }
+    try { if case .httpsRedirect(let v)? = self.schemeRewriteSpecifier {
+      try visitor.visitSingularBoolField(value: v, fieldNumber: 4)
+    } }()
+    if self.portRedirect != 0 {
+      try visitor.visitSingularUInt32Field(value: self.portRedirect, fieldNumber: 8)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyRedirectAction, rhs: EnvoyRedirectAction) -> Bool {
+    if lhs.responseCode != rhs.responseCode {return false}
+    if lhs.schemeRewriteSpecifier != rhs.schemeRewriteSpecifier {return false}
+    if lhs.portRedirect != rhs.portRedirect {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyRedirectAction.RedirectResponseCode: SwiftProtobuf._ProtoNameProviding {
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0MOVED_PERMANENTLY\0\u{1}FOUND\0\u{1}SEE_OTHER\0\u{1}TEMPORARY_REDIRECT\0\u{1}PERMANENT_REDIRECT\0")
+}
+
 nonisolated extension EnvoyRoute: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Route"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}match\0\u{1}route\0\u{4}\u{7}request_headers_to_add\0\u{3}response_headers_to_add\0\u{3}response_headers_to_remove\0\u{3}request_headers_to_remove\0\u{3}typed_per_filter_config\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}match\0\u{1}route\0\u{1}redirect\0\u{4}\u{6}request_headers_to_add\0\u{3}response_headers_to_add\0\u{3}response_headers_to_remove\0\u{3}request_headers_to_remove\0\u{3}typed_per_filter_config\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1590,6 +1729,19 @@ nonisolated extension EnvoyRoute: SwiftProtobuf.Message, SwiftProtobuf._MessageI
           self.action = .route(v)
         }
       }()
+      case 3: try {
+        var v: EnvoyRedirectAction?
+        var hadOneofValue = false
+        if let current = self.action {
+          hadOneofValue = true
+          if case .redirect(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.action = .redirect(v)
+        }
+      }()
       case 9: try { try decoder.decodeRepeatedMessageField(value: &self.requestHeadersToAdd) }()
       case 10: try { try decoder.decodeRepeatedMessageField(value: &self.responseHeadersToAdd) }()
       case 11: try { try decoder.decodeRepeatedStringField(value: &self.responseHeadersToRemove) }()
@@ -1608,9 +1760,17 @@ nonisolated extension EnvoyRoute: SwiftProtobuf.Message, SwiftProtobuf._MessageI
     try { if let v = self._match {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
     } }()
-    try { if case .route(let v)? = self.action {
+    switch self.action {
+    case .route?: try {
+      guard case .route(let v)? = self.action else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
-    } }()
+    }()
+    case .redirect?: try {
+      guard case .redirect(let v)? = self.action else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
+    }()
+    case nil: break
+    }
     if !self.requestHeadersToAdd.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.requestHeadersToAdd, fieldNumber: 9)
     }

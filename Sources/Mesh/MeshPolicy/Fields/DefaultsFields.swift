@@ -17,7 +17,7 @@ extension ConfigEntry.Kind {
             EntryField.integers("Port").checked(.port)),
         EntryField.integers("MaxInboundConnections").checked(.notNegative).ignored(by: .allGateways),
         EntryField.integers("LocalConnectTimeoutMs", "LocalRequestTimeoutMs").checked(.notNegative),
-        EntryField.integers("MaxRequestHeadersKB").checked(.notNegative, .notOffered("proxies keep their own limit")),
+        EntryField.integers("MaxRequestHeadersKB").checked(.range(0...ServiceSettings.largestRequestHeadersKB)),
         EntryField.text("BalanceInboundConnections").checked(.oneOf(["exact_balance"])),
         rateLimits.ignored(by: .allGateways),
         extensions,

@@ -28,8 +28,10 @@ public struct APIGateway: Sendable, Equatable {
     public struct Host: Sendable, Equatable {
         /// A host name, `*.` and the end of one, or `*`.
         public var name: String
-        /// The first match decides. Requests without a match are answered with 404.
+        /// The first match decides.
         public var routes: [Route]
+        /// The routes of wildcards that include this host. They come after its own. Requests without a match get 404.
+        public var inherited: [Route] = []
     }
 
     public struct Route: Sendable, Equatable {
@@ -85,7 +87,8 @@ extension Registry {
         var problems: [String] = []
         let ports = numbers.compactMap { number -> APIGateway.Port? in
             let sharing = listeners.filter { $0.port == number }
-            guard let first = sharing.first, let usage = sharing.usage(of: entry.name, requests, connections) else {
+            guard let first = sharing.first, let usage = sharing.usage(of: entry.name, requests, connections, &problems)
+            else {
                 return nil
             }
             let certificates = sharing.flatMap(\.certificates).compactMap { self.certificate($0) }
@@ -174,48 +177,13 @@ extension [GatewayListener] {
     }
 
     /// Nil if no route is bound.
-    fileprivate func usage(of gateway: String, _ requests: [HTTPRoute], _ connections: [TCPRoute]) -> APIGateway.Usage?
-    {
+    fileprivate func usage(
+        of gateway: String, _ requests: [HTTPRoute], _ connections: [TCPRoute], _ problems: inout [String]
+    ) -> APIGateway.Usage? {
         if self.first?.isHTTP == false {
             return connections.bound(to: self, of: gateway).first?.service.map { .connections($0) }
         }
-        var hosts: [String: [APIGateway.Route]] = [:]
-        for listener in self {
-            for route in requests where route.parents.includes(listener, of: gateway) {
-                for host in route.hosts(at: listener) {
-                    hosts[host, default: []] += route.rules.flatMap { rule in
-                        let token = listener.override ?? rule.token ?? listener.default
-                        return rule.matches.map { APIGateway.Route(match: $0, rule: rule, token: token) }
-                    }
-                }
-            }
-        }
-        if hosts.isEmpty { return nil }
-        return .requests(
-            hosts.sorted { $0.key < $1.key }.map { APIGateway.Host(name: $0.key, routes: $0.value.mostExactFirst) })
-    }
-}
-
-extension [APIGateway.Route] {
-    /// Exact paths come first, then the longest prefixes, then expressions. Among equal paths, the match with more tests wins,
-    /// and then the one that was written first.
-    fileprivate var mostExactFirst: [APIGateway.Route] {
-        self.enumerated().sorted { left, right in
-            let (first, second) = (left.element.match.exactness, right.element.match.exactness)
-            return first == second ? left.offset < right.offset : second.lexicographicallyPrecedes(first)
-        }.map(\.element)
-    }
-}
-
-extension RouteMatch {
-    fileprivate var exactness: [Int] {
-        let path =
-            switch self.path {
-            case .exact(let text): [3, text.utf8.count]
-            case .prefix(let text): [2, text.utf8.count]
-            case .regex(let text): [1, text.utf8.count]
-            case nil: [2, 0]
-            }
-        return path + [self.methods.isEmpty ? 0 : 1, self.headers.count, self.parameters.count]
+        let hosts: [APIGateway.Host] = self.hosts(of: gateway, requests, &problems)
+        return hosts.isEmpty ? nil : .requests(hosts)
     }
 }

@@ -9,6 +9,7 @@ extension ProxySnapshot {
         var chain = EnvoyFilterChain()
         let spoken: ServiceProtocol
         let clusters: [String]
+        var trusted: EnvoyFilter?
         switch port.usage {
         case .requests(let hosts):
             spoken = .http
@@ -17,7 +18,9 @@ extension ProxySnapshot {
             set.insert(.route, try EncodedResource(name, route, clusters: leadsTo))
             if leadsTo.contains(MeshName.nowhere) { set.insert(.cluster, try .nowhere()) }
             clusters = leadsTo
-            chain.filters = [try self.edgeRequests(route: name, self.tokenFilters(port.tokens))]
+            let filters: [EnvoyHttpFilter] = try self.tokenFilters(port.tokens)
+            chain.filters = [try self.edgeRequests(route: name, filters)]
+            trusted = try self.edgeRequests(route: name, filters, hops: self.edgeSettings.trustedHops)
         case .connections(let service):
             spoken = .tcp
             guard let upstream = self.upstream(service), let cluster = upstream.connectionCluster else { return }
@@ -29,8 +32,7 @@ extension ProxySnapshot {
                 EnvoyDownstreamTlsContext(
                     fromOutside: port.tls, protocol: spoken, leaves: port.certificates.map(MeshName.certificate)))
         }
-        var listener = try self.edge(spoken, at: address, port.number)
-        listener.filterChains = [chain]
+        let listener: EnvoyListener = try self.edge(spoken, at: address, port.number, chain, trusted: trusted)
         set.insert(.listener, try EncodedResource(listener.name, listener, clusters: clusters))
     }
 
@@ -42,15 +44,18 @@ extension ProxySnapshot {
         route.validateClusters = Google_Protobuf_BoolValue(true)
         route.ignorePortInHostMatching = true
         var clusters: Set<String> = []
+        let redirects: [EnvoyRoute] = self.redirectsToHTTPS
+        let crossing: Set<String> = self.clustersWithFailover
         route.virtualHosts = try hosts.map { settings in
             var host = EnvoyVirtualHost()
             host.name = settings.name
             host.domains = [settings.name]
             host.requestBodyBufferLimit = Google_Protobuf_UInt64Value(ProxyDefaults.body)
-            for written in settings.routes {
+            host.routes = redirects
+            for written in settings.routes + settings.inherited {
                 let route = self.route(written)
                 clusters.formUnion(route.legs.map(\.cluster))
-                var messages = try route.messages(self.clustersWithFailover)
+                var messages = try route.messages(crossing)
                 if let token = written.token {
                     let settings = try self.tokenSettings(token)
                     for place in messages.indices { messages[place].typedPerFilterConfig = settings }

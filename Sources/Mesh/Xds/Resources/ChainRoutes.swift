@@ -145,7 +145,8 @@ extension EnvoyRouteAction.HashPolicy {
         case .header(let name): self.header.headerName = name
         case .cookie(let name, let path, let lifetime):
             self.cookie.name = name
-            self.cookie.path = path
+            // Without a path, a browser would keep one cookie for each directory (RFC 6265 §5.1.4).
+            self.cookie.path = path.isEmpty && lifetime != nil ? "/" : path
             if let lifetime { self.cookie.ttl = Google_Protobuf_Duration(lifetime) }
         case .queryParameter(let name): self.queryParameter.name = name
         case .sourceAddress: self.connectionProperties.sourceIp = true

@@ -22,14 +22,8 @@ extension ProxySnapshot {
         cluster.edsClusterConfig.edsConfig = .stream
         cluster.connectTimeout = Google_Protobuf_Duration(max(settings.settings.connectTimeout, .milliseconds(1)))
         cluster.circuitBreakers = EnvoyCircuitBreakers(settings.settings.limits)
-        cluster.outlierDetection = EnvoyOutlierDetection(settings.settings.passiveHealthCheck)
-        if settings.hasFailover, !cluster.outlierDetection.hasMaxEjectionPercent {
-            cluster.outlierDetection.maxEjectionPercent = Google_Protobuf_UInt32Value(ProxyDefaults.ejectedPercent)
-        }
+        cluster.detectOutliers(settings)
         cluster.balance(settings.loadBalancer)
-        // Disable Envoy's panic mode. Otherwise it would also send requests to unhealthy instances as soon as half of
-        // them are unhealthy.
-        cluster.commonLbConfig.healthyPanicThreshold = EnvoyPercent()
         cluster.keepAlive()
         if self.registration.kind != .sidecar {
             cluster.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)
@@ -66,6 +60,18 @@ extension ProxySnapshot {
 }
 
 extension EnvoyCluster {
+    fileprivate mutating func detectOutliers(_ settings: MeshCluster) {
+        self.outlierDetection = EnvoyOutlierDetection(settings.settings.passiveHealthCheck)
+        if !self.outlierDetection.hasMaxEjectionPercent {
+            self.outlierDetection.maxEjectionPercent = Google_Protobuf_UInt32Value(
+                settings.hasFailover ? ProxyDefaults.ejectedPercentWithFailover : ProxyDefaults.ejectedPercent)
+        }
+        // Only ejected instances may be left after the others have gone. Envoy's panic mode then uses them again. Envoy never
+        // gets instances that fail their health checks. A limit of 100% asks for failing fast instead.
+        self.commonLbConfig.healthyPanicThreshold.value =
+            self.outlierDetection.maxEjectionPercent.value < 100 ? ProxyDefaults.panicPercent : 0
+    }
+
     /// Envoy refuses rings of more than 8 million places, and comparing fewer than two instances.
     fileprivate mutating func balance(_ settings: LoadBalancer?) {
         switch settings?.policy {
@@ -97,8 +103,7 @@ extension EnvoyCluster {
 }
 
 extension EnvoyOutlierDetection {
-    /// The message is empty without a check, which means Envoy's defaults: failing instances are ejected, but at most
-    /// 10% of all.
+    /// The message is empty without a check, which means Envoy's defaults.
     fileprivate init(_ check: PassiveHealthCheck?) {
         self.init()
         guard let check else { return }

@@ -4,43 +4,22 @@ import SwiftProtobuf
 import Units
 
 extension ProxySnapshot {
-    /// A listener for clients from outside the mesh, without filter chains.
-    func edge(_ protocol: ServiceProtocol, at address: String, _ port: Int) throws -> EnvoyListener {
-        var listener = EnvoyListener()
-        listener.name = MeshName.listener(`protocol`.rawValue, address, port)
-        listener.address = self.listening(address, port)
-        listener.trafficDirection = .outbound
-        listener.keepAlive()
-        listener.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)
-        try self.addAccessLog(to: &listener)
-        return listener
-    }
-
-    /// Parses the requests of clients from outside the mesh.
-    func edgeRequests(route: String, _ filters: [EnvoyHttpFilter] = []) throws -> EnvoyFilter {
-        try self.requests("ingress_upstream_\(route)", route: route, filters) { manager in
-            manager.normalize(self.settings.mesh.normalization)
-            manager.limitEdge()
-            // Clients from outside could forge this header, but services trust it. So remove it.
-            manager.forwardClientCertDetails = .sanitize
-        }
-    }
-
     func addGateway(_ settings: IngressGateway.Listener, at address: String, to set: inout ResourceSet) throws {
         guard (1...65_535).contains(settings.port) else { return }
-        var listener = try self.edge(settings.protocol, at: address, settings.port)
         var chain = EnvoyFilterChain()
         if settings.usesTLS {
             chain.transportSocket = try EnvoyTransportSocket(
                 EnvoyDownstreamTlsContext(fromOutside: settings.tls, protocol: settings.protocol))
         }
         let clusters: [String]
+        var trusted: EnvoyFilter?
         if settings.protocol.isHTTP {
             let name = "\(settings.port)"
             let (route, leadsTo) = try self.gatewayRoute(name, settings)
             clusters = leadsTo
             set.insert(.route, try EncodedResource(name, route, clusters: clusters))
             chain.filters = [try self.edgeRequests(route: name)]
+            trusted = try self.edgeRequests(route: name, hops: self.edgeSettings.trustedHops)
         } else {
             guard let service = settings.services.first, let upstream = self.upstream(service.name),
                 let cluster = upstream.connectionCluster
@@ -48,7 +27,8 @@ extension ProxySnapshot {
             clusters = [cluster.name]
             chain.filters = [try self.connections(MeshName.upstreamStatistics(upstream), to: cluster)]
         }
-        listener.filterChains = [chain]
+        let listener: EnvoyListener = try self.edge(
+            settings.protocol, at: address, settings.port, chain, trusted: trusted)
         set.insert(.listener, try EncodedResource(listener.name, listener, clusters: clusters))
     }
 
@@ -64,6 +44,7 @@ extension ProxySnapshot {
         route.validateClusters = Google_Protobuf_BoolValue(true)
         // `Host: shop.example.com:8443` means the same host.
         route.ignorePortInHostMatching = true
+        let redirects: [EnvoyRoute] = self.redirectsToHTTPS
         var taken: Set<String> = []
         var clusters: [String] = []
         // A service that is named keeps its own settings, even if `*` stands before it.
@@ -82,7 +63,7 @@ extension ProxySnapshot {
                 var host = EnvoyVirtualHost()
                 host.name = upstream.service
                 host.domains = domains
-                host.routes = try upstream.routes()
+                host.routes = try redirects + upstream.routes()
                 host.requestBodyBufferLimit = Google_Protobuf_UInt64Value(ProxyDefaults.body)
                 host.change(service.requestHeaders, service.responseHeaders)
                 route.virtualHosts.append(host)

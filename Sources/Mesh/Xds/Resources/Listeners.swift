@@ -227,6 +227,8 @@ extension ProxySnapshot {
             (offer.prefix, offer.ignoreCase) = (name, true)
             return offer
         }
+        let size: Int = self.registration.config["max_request_headers_kb"]?.count ?? self.settings.maxRequestHeadersKB
+        if size > 0 { manager.maxRequestHeadersKb = Google_Protobuf_UInt32Value(clamping: size) }
         manager.accessLog = try self.accessLog
         if let tracing = try self.listenerTracing { manager.tracing = tracing }
         configure(&manager)

@@ -35,9 +35,12 @@ enum ProxyDefaults {
     /// After this many attempts at one target, a retry goes to the next one. So a request succeeds even if all instances
     /// have died, but the catalog does not know it yet. Without this, all retries would stay with the first target.
     static let attemptsPerTarget: Int32 = 2
-    /// Failing instances are ejected only up to this share of all. So errors that every instance returns don't lead to
-    /// failover.
-    static let ejectedPercent: UInt32 = 10
+    /// Failing instances are ejected up to this share of all: one of two, and never the only one.
+    static let ejectedPercent: UInt32 = 50
+    /// Envoy's share includes the failover targets. With half of all, errors that every instance returns would lead to failover.
+    static let ejectedPercentWithFailover: UInt32 = 10
+    /// Envoy ignores ejections while less than this share of the instances is left. It uses whole percents.
+    static let panicPercent: Double = 1
     /// Before a request is repeated because of its response. Each further pause is longer.
     static let pause = (first: Nanoseconds.milliseconds(25), longest: Nanoseconds.milliseconds(250))
 }

@@ -88,7 +88,8 @@ extension EnvoyDownstreamTlsContext {
     /// Clients from outside need no certificate.
     /// - Parameter leaves: the names of the secrets. The client's server name decides which one it sees.
     init(fromOutside settings: TLSParameters, protocol: ServiceProtocol, leaves: [String] = [MeshName.leaf]) {
-        self.init(settings, `protocol`, leaves: leaves)
+        // The gateway translates, so browsers and gRPC clients may use HTTP/2 whatever the service speaks.
+        self.init(settings, `protocol`.isHTTP ? .http2 : .tcp, leaves: leaves)
     }
 
     private init(_ settings: TLSParameters, _ protocol: ServiceProtocol, leaves: [String]) {

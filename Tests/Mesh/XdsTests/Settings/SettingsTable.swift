@@ -153,7 +153,8 @@ enum SettingsTable {
         warned Config.max_inbound_connections -7
         obeyed Config.balance_inbound_connections "exact_balance"
         warned Config.limits {"max_connections":7}
-        warned Config.max_request_headers_kb 96
+        obeyed Config.max_request_headers_kb 96
+        warned Config.max_request_headers_kb 8193
         warned Config.xds_fetch_timeout_ms 7
         warned Config.envoy_tracing_json "{}"
         \#(Self.tracing)
@@ -164,6 +165,7 @@ enum SettingsTable {
     static let bound = #""envoy_gateway_bind_addresses":{"a":{"address":"10.0.0.3"}}"#
 
     static let gatewayConfig = #"""
+        obeyed Config.max_request_headers_kb 97
         obeyed Config.envoy_gateway_no_default_bind "true"
         obeyed Config.envoy_mesh_gateway_no_default_bind true
         obeyed Config.envoy_gateway_bind_tagged_addresses true
@@ -172,6 +174,26 @@ enum SettingsTable {
         warned Config.envoy_dns_discovery_type "LOGICAL_DNS"
         warned Config.envoy_gateway_remote_tcp_keepalive_time 7
         """#
+
+    static let trusted = #""envoy_gateway_trusted_proxies":["10.0.0.0/8"]"#
+
+    /// - Parameter wrong: the verdict for wrong values.
+    static func edge(wrong: String) -> String {
+        #"""
+        obeyed Config.envoy_gateway_trusted_proxies ["fd00::/8","10.0.0.1"]
+        obeyed Config.envoy_gateway_trusted_proxies []
+        always Config.envoy_gateway_trusted_proxies ["10.0.0.0/8","10.1.2.3/8"]
+        \#(wrong) Config.envoy_gateway_trusted_proxies ["lb.example"]
+        \#(wrong) Config.envoy_gateway_trusted_proxies ["10.0.0.0/33"]
+        obeyed Config.envoy_gateway_trusted_hops 2
+        obeyed Config.envoy_gateway_trusted_hops 0
+        \#(wrong) Config.envoy_gateway_trusted_hops -1
+        obeyed Config.envoy_gateway_proxy_protocol true
+        \#(wrong) Config.envoy_gateway_proxy_protocol "v2"
+        obeyed Config.envoy_gateway_https_redirect_port 443
+        \#(wrong) Config.envoy_gateway_https_redirect_port 70000
+        """#
+    }
 
     static let defaults = #"""
         entry {"Kind":"service-defaults","Name":"web","Protocol":"http",\#(Self.exposed),"UpstreamConfig":{"Overrides":[{"Name":"api"}]}}
@@ -182,7 +204,8 @@ enum SettingsTable {
         obeyed MaxInboundConnections 7
         obeyed LocalConnectTimeoutMs 7
         obeyed LocalRequestTimeoutMs 7
-        refused MaxRequestHeadersKB 96
+        obeyed MaxRequestHeadersKB 96
+        refused MaxRequestHeadersKB 8193
         obeyed BalanceInboundConnections "exact_balance"
         refused UpstreamConfig.Defaults.Name "api"
         \#(Self.upstream("UpstreamConfig.Defaults"))
@@ -229,6 +252,8 @@ enum SettingsTable {
         obeyed AccessLogs.TextFormat "a"
         entry {"Kind":"proxy-defaults","Config":{"protocol":"http"},"AccessLogs":{"Enabled":true,"Type":"file","Path":"/a"}}
         obeyed AccessLogs.Path "/b"
+        entry {"Kind":"proxy-defaults","Config":{"protocol":"http",\#(Self.trusted)}}
+        \#(Self.edge(wrong: "refused"))
         """#
 
     static let mesh = #"""
@@ -320,12 +345,22 @@ enum SettingsTable {
         warned Config.bind_address "10.0.0.7"
         warned Config.max_inbound_connections 7
         warned Expose {"Checks":true}
+        warned Config.envoy_gateway_trusted_proxies ["10.0.0.0/8"]
+        warned Config.envoy_gateway_trusted_hops 2
+        warned Config.envoy_gateway_proxy_protocol true
+        warned Config.envoy_gateway_https_redirect_port 443
+        proxy gate {"Config":{\#(Self.trusted)}}
+        \#(Self.edge(wrong: "warned"))
+        proxy front {"Config":{\#(Self.trusted)}}
+        \#(Self.edge(wrong: "warned"))
         proxy gate {"Config":{\#(Self.bound)}}
         \#(Self.tracing)
         \#(Self.gatewayConfig)
         warned Config.envoy_gateway_bind_addresses.port 7
         obeyed Config.connect_timeout_ms 7
         proxy front {}
+        warned Config.envoy_gateway_proxy_protocol true
+        warned Config.envoy_gateway_trusted_hops 2
         \#(Self.tracing)
         warned Config.envoy_gateway_no_default_bind true
         obeyed Config.envoy_gateway_bind_addresses [{"a":[{"address":"10.0.0.3"}]},{"b":[{"address":"10.0.0.4"}]}]

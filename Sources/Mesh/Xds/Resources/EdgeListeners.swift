@@ -1,0 +1,86 @@
+import EnvoyProtocol
+import MeshPolicy
+import SwiftProtobuf
+import Units
+
+// API and ingress gateways accept clients from outside the mesh, directly or through a load balancer.
+
+extension ProxySnapshot {
+    var edgeSettings: EdgeSettings { EdgeSettings { self.config($0.rawValue) } }
+
+    /// - Parameter trusted: replaces the filter of `chain` for trusted proxies. Nil if they get the same.
+    func edge(
+        _ protocol: ServiceProtocol, at address: String, _ port: Int, _ chain: EnvoyFilterChain, trusted: EnvoyFilter?
+    ) throws -> EnvoyListener {
+        var listener = EnvoyListener()
+        listener.name = MeshName.listener(`protocol`.rawValue, address, port)
+        listener.address = self.listening(address, port)
+        listener.trafficDirection = .outbound
+        listener.keepAlive()
+        listener.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)
+        try self.addAccessLog(to: &listener)
+        listener.filterChains = [chain]
+        let settings: EdgeSettings = self.edgeSettings
+        guard !settings.trustedProxies.isEmpty, trusted != nil || settings.usesProxyProtocol else { return listener }
+        // The direct source is the peer of the socket, whatever a PROXY header says.
+        listener.filterChains[0].filterChainMatch.directSourcePrefixRanges = settings.trustedProxies.map {
+            EnvoyCidrRange($0)
+        }
+        if let trusted { listener.filterChains[0].filters = [trusted] }
+        if settings.usesProxyProtocol {
+            // Other peers could claim any address. They match no chain, so Envoy closes their connections.
+            var filter = EnvoyListenerFilter()
+            filter.name = "envoy.filters.listener.proxy_protocol"
+            filter.typedConfig = try Google_Protobuf_Any(encoding: EnvoyProxyProtocol())
+            listener.listenerFilters = [filter]
+        } else {
+            listener.defaultFilterChain = chain
+        }
+        return listener
+    }
+
+    /// Parses requests.
+    /// - Parameter hops: the number of trusted proxies that a request has passed. With 0, Envoy replaces `X-Forwarded-Proto`.
+    func edgeRequests(route: String, _ filters: [EnvoyHttpFilter] = [], hops: Int = 0) throws -> EnvoyFilter {
+        try self.requests("ingress_upstream_\(route)", route: route, filters) { manager in
+            manager.normalize(self.settings.mesh.normalization)
+            manager.limitEdge()
+            // Clients from outside could forge this header, but services trust it. So remove it.
+            manager.forwardClientCertDetails = .sanitize
+            manager.stripTrailingHostDot = true
+            manager.xffNumTrustedHops = UInt32(clamping: hops)
+            manager.preserveExternalRequestID = hops > 0
+        }
+    }
+
+    /// The first routes of each host. They test the client's scheme, so a load balancer that terminates TLS causes no loop.
+    var redirectsToHTTPS: [EnvoyRoute] {
+        guard let port = self.edgeSettings.httpsRedirectPort else { return [] }
+        var isPlain = EnvoyHeaderMatcher()
+        isPlain.name = "x-forwarded-proto"
+        isPlain.stringMatch = .exact("http", ignoringCase: true)
+        var route = EnvoyRoute()
+        route.match.prefix = "/"
+        route.match.headers = [isPlain]
+        route.redirect.httpsRedirect = true
+        // With 308, clients keep the method and the body.
+        route.redirect.responseCode = .permanentRedirect
+        var withPort: EnvoyRoute = route
+        withPort.redirect.portRedirect = UInt32(clamping: port)
+        guard port == 443 else { return [withPort] }
+        // Envoy would add `:443` to every address. It is needed only in place of another port.
+        var hasPort = EnvoyHeaderMatcher()
+        hasPort.name = ":authority"
+        hasPort.stringMatch = .regex(".*:[0-9]+")
+        withPort.match.headers.append(hasPort)
+        return [withPort, route]
+    }
+}
+
+extension EnvoyCidrRange {
+    fileprivate init(_ range: AddressRange) {
+        self.init()
+        self.addressPrefix = range.start
+        self.prefixLen = Google_Protobuf_UInt32Value(clamping: range.prefix)
+    }
+}
