@@ -1,5 +1,5 @@
 # `make up` starts a cluster; docs/internals/testing.md says which tests to run when. `make`, `up`, `mesh-demo` and `platform`
-# use a debug build, which is quick to make. So does `make test OPTIMIZED=0`. All else is optimized, because it measures
+# use a debug build, which is quick to make. So does `make test`. All else is optimized, because it measures
 # something or has deadlines.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -19,7 +19,7 @@ AGENTS ?= 1
 ACL ?=
 PROXY ?= envoy
 # Which build `make test` uses. With 0 it shares the debug build of `make up`, and seeded tests run fewer rounds.
-OPTIMIZED ?= 1
+OPTIMIZED ?= 0
 
 .PHONY: debug up down mesh-demo platform platform-down \
     test test-due test-all test-nomad test-providers test-platform test-migration verify chaos bench bench-agents soak simulate acceptance lint format pictures package dist \
@@ -86,6 +86,8 @@ platform-down:
 ifeq ($(OPTIMIZED),0)
 # So few rounds would not cover enough with every seed.
 test: export TEST_SEED ?= 1
+# Without optimization, the slowest jobs take almost ten minutes on two busy cores.
+test: export TEST_SECONDS ?= 1800
 test: needs-core debug-all
 	SERAI=$(DEBUG_BUILD)/serai TEST_BINARY=$(DEBUG_BUILD)/seraiPackageTests.xctest scripts/test-modules
 	SERAI=$(DEBUG_BUILD)/serai JUDGE=$(DEBUG_BUILD)/judge $(PROCESSES)

@@ -25,7 +25,13 @@ extension EventLoop {
         let queued: NIODeadline = self.now
         self.assumeIsolated().execute {
             if attempts > 0, self.now - queued > .microseconds(3) { return self.whenIdle(attempts: attempts - 1, body) }
-            self.assumeIsolated().scheduleTask(in: .microseconds(20), body)
+            // The timer must not be due when the loop next looks at its tasks. Without optimization, that takes much longer.
+            #if DEBUG
+            let pause: TimeAmount = .microseconds(500)
+            #else
+            let pause: TimeAmount = .microseconds(20)
+            #endif
+            self.assumeIsolated().scheduleTask(in: pause, body)
         }
     }
 
