@@ -61,6 +61,7 @@ public struct ProxyConfig: Sendable, Equatable {
             value = read.value
         } catch {
             if EdgeSettings.Key(rawValue: key.name) != nil { self.refusal = error.text }
+            if key.name == EdgeSettings.Key.trustedProxies.rawValue { self.values[key.name] = .array([]) }
             return self.ignore(path + key.name, error.text)
         }
         for unknown in reader.unknown { self.ignore(unknown, Self.unknown) }

@@ -30,12 +30,12 @@ struct ConnectExpose: AsyncParsableCommand {
         var client: APIClient = try self.api.client()
         // Both writes depend on what was read.
         client.stale = false
-        let pair: [(String, String?)] = IntentionPath.query([exposed.gateway, exposed.service])
-        let reply: AgentReply = try await client.send(.GET, IntentionPath.exact, query: pair)
-        if reply.status != 404 {
-            try reply.demandSuccess(failing: "Error reading the intention \(exposed.gateway) => \(exposed.service)")
+        var existing: IntentionRow? = try await self.intention(exposed.gateway, exposed.service, client)
+        if existing == nil, let shared = try await self.intention(Intention.anyone, exposed.service, client),
+            shared.Action != "allow", shared.Action != "deny"
+        {
+            existing = shared
         }
-        let existing: IntentionRow? = reply.status == 404 ? nil : try reply.decoded(IntentionRow.self)
         try await self.writeEntry(exposed, client)
         // A plain allow in place of permissions would open every path to visitors.
         if let existing, existing.Action != "deny" {
@@ -44,6 +44,14 @@ struct ConnectExpose: AsyncParsableCommand {
             try await self.allow(exposed, replacing: existing, client)
         }
         self.api.showAllDone()
+    }
+
+    private func intention(_ source: String, _ destination: String, _ client: APIClient) async throws -> IntentionRow? {
+        let reply: AgentReply = try await client.send(
+            .GET, IntentionPath.exact, query: IntentionPath.query([source, destination]))
+        if reply.status == 404 { return nil }
+        try reply.demandSuccess(failing: "Error reading the intention \(source) => \(destination)")
+        return try reply.decoded(IntentionRow.self)
     }
 
     private func writeEntry(_ exposed: ExposedService, _ client: APIClient) async throws {

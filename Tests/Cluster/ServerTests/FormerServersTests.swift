@@ -34,7 +34,8 @@ import Units
 
     @Test func theListDoesNotDependOnWhenAServerLooks() {
         for choice in 0..<256 {
-            let commits = (0..<8).filter { choice >> $0 & 1 == 1 }.map { $0 * 10 + 5 }
+            var commits: [Int] = []
+            for bit in 0..<8 where !(choice >> bit).isMultiple(of: 2) { commits.append(bit * 10 + 5) }
             #expect(self.former(after: commits + [80]) == [2, 6], "\(commits)")
         }
     }

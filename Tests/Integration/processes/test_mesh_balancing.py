@@ -1,13 +1,16 @@
-# takes: 20 s
+# takes: 50 s
 # needs: envoy 1.36.4
 """Envoy avoids a broken instance whose health checks pass, and keeps a user at one instance."""
 
+import threading
 import urllib.request
 
 import pytest
 from harness import eventually
 
 ENVOY_VERSION = "1.36.4"
+#: Nobody checks such a sidecar, so it stays in the catalog when it is dead.
+UNCHECKED = {"SidecarService": {"Checks": [{"Name": "none", "TTL": "1h", "Status": "passing"}]}}
 
 
 @pytest.fixture
@@ -15,14 +18,14 @@ def shop(mesh):
     """A caller, and the two instances that it reaches."""
     mesh.use_http()
     mesh.allow("web", "shop")
-    instances = [mesh.service("shop", mesh.cluster.agent(2), id=id) for id in ("one", "two")]
+    instances = [mesh.service("shop", mesh.cluster.agent(2), id=id, Connect=UNCHECKED) for id in ("one", "two")]
     web = mesh.service("web", mesh.cluster.agent(1), upstreams=["shop"])
     eventually(lambda: set(texts(web)), lambda found: found == {"one", "two"})
     return web, *instances
 
 
-def texts(web):
-    return [web.call("shop").text for _ in range(40)]
+def texts(web, count=40):
+    return [web.call("shop").text for _ in range(count)]
 
 
 def test_one_of_two_instances_is_ejected_but_never_the_last(shop):
@@ -39,6 +42,25 @@ def test_one_of_two_instances_is_ejected_but_never_the_last(shop):
     one.node.put("/v1/agent/service/deregister/one", token=one.token)
     eventually(lambda: texts(web), lambda found: set(found) == {"two"})
     assert web.envoy.stat("upstream_cx_none_healthy") == before
+
+
+def test_sidecars_that_restart_in_turn_lose_no_request(mesh, shop):
+    web, one, two = shop
+    for restarted, other in [(one, two), (two, one)]:
+        assert set(texts(web, 300)) == {"one", "two"}
+        restarted.envoy.process.kill()
+        assert set(texts(web, 16)) == {other.id}
+        mesh.sidecar(restarted).wait()
+
+
+def test_an_instance_that_hangs_is_ejected(mesh, shop):
+    web, _, two = shop
+    mesh.write({"Kind": "service-resolver", "Name": "shop", "RequestTimeout": "500ms"})
+    eventually(lambda: "0.500s" in web.envoy.config())
+    over = threading.Event()
+    two.workload.respond = lambda _: over.wait(60) and "two"
+    eventually(lambda: texts(web, 10), lambda found: set(found) == {"one"}, seconds=60)
+    over.set()
 
 
 def test_a_sticky_cookie_holds_across_paths(mesh, shop):

@@ -52,6 +52,14 @@ def test_visitors_reach_exposed_services(cluster, mesh, expose):
     reaches("db", tcp)
 
 
+def test_exposing_does_not_override_the_permissions_for_all_callers(cluster, mesh, expose):
+    source = {"Name": "*", "Permissions": [{"Action": "allow", "HTTP": {"PathPrefix": "/public"}}]}
+    mesh.use_http()
+    mesh.write({"Kind": "service-intentions", "Name": "api", "Sources": [source]})
+    assert "Intention kept" in expose("-port=8080", "-protocol=http").stdout
+    assert cluster.agent(1).ask(INTENTION).status == 404
+
+
 def test_exposing_again_keeps_other_settings_and_permissions(cluster, mesh, expose):
     node = cluster.agent(1)
     service = {"Name": "api", "Hosts": ["old.example.com"], "PassiveHealthCheck": {"Interval": "5s"}}

@@ -133,6 +133,53 @@ public nonisolated struct EnvoyOutlierDetection: Sendable {
   /// Clears the value of `enforcingConsecutive5Xx`. Subsequent reads from it will return its default value.
   public mutating func clearEnforcingConsecutive5Xx() {self._enforcingConsecutive5Xx = nil}
 
+  public var splitExternalLocalOriginErrors: Bool = false
+
+  public var enforcingConsecutiveLocalOriginFailure: SwiftProtobuf.Google_Protobuf_UInt32Value {
+    get {_enforcingConsecutiveLocalOriginFailure ?? SwiftProtobuf.Google_Protobuf_UInt32Value()}
+    set {_enforcingConsecutiveLocalOriginFailure = newValue}
+  }
+  /// Returns true if `enforcingConsecutiveLocalOriginFailure` has been explicitly set.
+  public var hasEnforcingConsecutiveLocalOriginFailure: Bool {self._enforcingConsecutiveLocalOriginFailure != nil}
+  /// Clears the value of `enforcingConsecutiveLocalOriginFailure`. Subsequent reads from it will return its default value.
+  public mutating func clearEnforcingConsecutiveLocalOriginFailure() {self._enforcingConsecutiveLocalOriginFailure = nil}
+
+  public var failurePercentageThreshold: SwiftProtobuf.Google_Protobuf_UInt32Value {
+    get {_failurePercentageThreshold ?? SwiftProtobuf.Google_Protobuf_UInt32Value()}
+    set {_failurePercentageThreshold = newValue}
+  }
+  /// Returns true if `failurePercentageThreshold` has been explicitly set.
+  public var hasFailurePercentageThreshold: Bool {self._failurePercentageThreshold != nil}
+  /// Clears the value of `failurePercentageThreshold`. Subsequent reads from it will return its default value.
+  public mutating func clearFailurePercentageThreshold() {self._failurePercentageThreshold = nil}
+
+  public var enforcingFailurePercentageLocalOrigin: SwiftProtobuf.Google_Protobuf_UInt32Value {
+    get {_enforcingFailurePercentageLocalOrigin ?? SwiftProtobuf.Google_Protobuf_UInt32Value()}
+    set {_enforcingFailurePercentageLocalOrigin = newValue}
+  }
+  /// Returns true if `enforcingFailurePercentageLocalOrigin` has been explicitly set.
+  public var hasEnforcingFailurePercentageLocalOrigin: Bool {self._enforcingFailurePercentageLocalOrigin != nil}
+  /// Clears the value of `enforcingFailurePercentageLocalOrigin`. Subsequent reads from it will return its default value.
+  public mutating func clearEnforcingFailurePercentageLocalOrigin() {self._enforcingFailurePercentageLocalOrigin = nil}
+
+  public var failurePercentageMinimumHosts: SwiftProtobuf.Google_Protobuf_UInt32Value {
+    get {_failurePercentageMinimumHosts ?? SwiftProtobuf.Google_Protobuf_UInt32Value()}
+    set {_failurePercentageMinimumHosts = newValue}
+  }
+  /// Returns true if `failurePercentageMinimumHosts` has been explicitly set.
+  public var hasFailurePercentageMinimumHosts: Bool {self._failurePercentageMinimumHosts != nil}
+  /// Clears the value of `failurePercentageMinimumHosts`. Subsequent reads from it will return its default value.
+  public mutating func clearFailurePercentageMinimumHosts() {self._failurePercentageMinimumHosts = nil}
+
+  public var failurePercentageRequestVolume: SwiftProtobuf.Google_Protobuf_UInt32Value {
+    get {_failurePercentageRequestVolume ?? SwiftProtobuf.Google_Protobuf_UInt32Value()}
+    set {_failurePercentageRequestVolume = newValue}
+  }
+  /// Returns true if `failurePercentageRequestVolume` has been explicitly set.
+  public var hasFailurePercentageRequestVolume: Bool {self._failurePercentageRequestVolume != nil}
+  /// Clears the value of `failurePercentageRequestVolume`. Subsequent reads from it will return its default value.
+  public mutating func clearFailurePercentageRequestVolume() {self._failurePercentageRequestVolume = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -142,6 +189,11 @@ public nonisolated struct EnvoyOutlierDetection: Sendable {
   fileprivate var _baseEjectionTime: SwiftProtobuf.Google_Protobuf_Duration? = nil
   fileprivate var _maxEjectionPercent: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
   fileprivate var _enforcingConsecutive5Xx: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
+  fileprivate var _enforcingConsecutiveLocalOriginFailure: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
+  fileprivate var _failurePercentageThreshold: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
+  fileprivate var _enforcingFailurePercentageLocalOrigin: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
+  fileprivate var _failurePercentageMinimumHosts: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
+  fileprivate var _failurePercentageRequestVolume: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
 }
 
 public nonisolated struct EnvoyUpstreamConnectionOptions: Sendable {
@@ -660,7 +712,7 @@ nonisolated extension EnvoyCircuitBreakers.Thresholds: SwiftProtobuf.Message, Sw
 
 nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".OutlierDetection"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}consecutive_5xx\0\u{1}interval\0\u{3}base_ejection_time\0\u{3}max_ejection_percent\0\u{3}enforcing_consecutive_5xx\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}consecutive_5xx\0\u{1}interval\0\u{3}base_ejection_time\0\u{3}max_ejection_percent\0\u{3}enforcing_consecutive_5xx\0\u{4}\u{7}split_external_local_origin_errors\0\u{4}\u{2}enforcing_consecutive_local_origin_failure\0\u{4}\u{2}failure_percentage_threshold\0\u{4}\u{2}enforcing_failure_percentage_local_origin\0\u{3}failure_percentage_minimum_hosts\0\u{3}failure_percentage_request_volume\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -673,6 +725,12 @@ nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobu
       case 3: try { try decoder.decodeSingularMessageField(value: &self._baseEjectionTime) }()
       case 4: try { try decoder.decodeSingularMessageField(value: &self._maxEjectionPercent) }()
       case 5: try { try decoder.decodeSingularMessageField(value: &self._enforcingConsecutive5Xx) }()
+      case 12: try { try decoder.decodeSingularBoolField(value: &self.splitExternalLocalOriginErrors) }()
+      case 14: try { try decoder.decodeSingularMessageField(value: &self._enforcingConsecutiveLocalOriginFailure) }()
+      case 16: try { try decoder.decodeSingularMessageField(value: &self._failurePercentageThreshold) }()
+      case 18: try { try decoder.decodeSingularMessageField(value: &self._enforcingFailurePercentageLocalOrigin) }()
+      case 19: try { try decoder.decodeSingularMessageField(value: &self._failurePercentageMinimumHosts) }()
+      case 20: try { try decoder.decodeSingularMessageField(value: &self._failurePercentageRequestVolume) }()
       default: break
       }
     }
@@ -698,6 +756,24 @@ nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobu
     try { if let v = self._enforcingConsecutive5Xx {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
     } }()
+    if self.splitExternalLocalOriginErrors != false {
+      try visitor.visitSingularBoolField(value: self.splitExternalLocalOriginErrors, fieldNumber: 12)
+    }
+    try { if let v = self._enforcingConsecutiveLocalOriginFailure {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 14)
+    } }()
+    try { if let v = self._failurePercentageThreshold {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 16)
+    } }()
+    try { if let v = self._enforcingFailurePercentageLocalOrigin {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 18)
+    } }()
+    try { if let v = self._failurePercentageMinimumHosts {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 19)
+    } }()
+    try { if let v = self._failurePercentageRequestVolume {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -707,6 +783,12 @@ nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobu
     if lhs._baseEjectionTime != rhs._baseEjectionTime {return false}
     if lhs._maxEjectionPercent != rhs._maxEjectionPercent {return false}
     if lhs._enforcingConsecutive5Xx != rhs._enforcingConsecutive5Xx {return false}
+    if lhs.splitExternalLocalOriginErrors != rhs.splitExternalLocalOriginErrors {return false}
+    if lhs._enforcingConsecutiveLocalOriginFailure != rhs._enforcingConsecutiveLocalOriginFailure {return false}
+    if lhs._failurePercentageThreshold != rhs._failurePercentageThreshold {return false}
+    if lhs._enforcingFailurePercentageLocalOrigin != rhs._enforcingFailurePercentageLocalOrigin {return false}
+    if lhs._failurePercentageMinimumHosts != rhs._failurePercentageMinimumHosts {return false}
+    if lhs._failurePercentageRequestVolume != rhs._failurePercentageRequestVolume {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

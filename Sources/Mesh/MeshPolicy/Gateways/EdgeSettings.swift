@@ -36,20 +36,29 @@ public struct EdgeSettings: Sendable, Equatable {
     public let usesProxyProtocol: Bool
     /// Nil if plain HTTP is served.
     public let httpsRedirectPort: Int?
-    /// A sentence for each setting without effect.
-    public let problems: [String]
+    /// A sentence for each setting that lacks trusted proxies.
+    public private(set) var problems: [String] = []
 
-    /// - Parameter value: looks a key up in the `values` of a `ProxyConfig`.
-    public init(_ value: (Key) -> JSONValue?) {
+    /// Both arguments are the `values` of a `ProxyConfig`.
+    public init(registration: [String: JSONValue], defaults: [String: JSONValue]) {
+        var values: [String: JSONValue] = defaults
+        // The shared number of hops describes another balancer. This one's clients could forge their headers with it.
+        if registration[Key.proxyProtocol.rawValue] == .bool(true) { values[Key.trustedHops.rawValue] = nil }
+        values.merge(registration) { _, own in own }
         var seen: Set<AddressRange> = []
-        self.trustedProxies = (value(.trustedProxies)?.elements ?? []).compactMap(\.text)
+        self.trustedProxies = (values[Key.trustedProxies.rawValue]?.elements ?? []).compactMap(\.text)
             .compactMap(AddressRange.orAddress).filter { seen.insert($0).inserted }
-        self.usesProxyProtocol = !seen.isEmpty && value(.proxyProtocol) == .bool(true)
+        let usesProxyProtocol: Bool = values[Key.proxyProtocol.rawValue] == .bool(true)
+        self.usesProxyProtocol = usesProxyProtocol
+        let hops: Int? = values[Key.trustedHops.rawValue]?.integer.map { Int($0) }
         // A balancer that uses the PROXY protocol passes the client's headers on unread.
-        self.trustedHops = Int(value(.trustedHops)?.integer ?? (self.usesProxyProtocol ? 0 : 1))
-        self.httpsRedirectPort = value(.httpsRedirectPort)?.integer.flatMap { $0 > 0 ? Int($0) : nil }
-        self.problems = [Key.trustedHops, .proxyProtocol].filter { seen.isEmpty && value($0)?.isBlank == false }.map {
-            "Config.\($0.rawValue) has no effect: name the load balancers in \(Key.trustedProxies.rawValue)"
+        self.trustedHops = hops ?? (usesProxyProtocol ? 0 : 1)
+        self.httpsRedirectPort = values[Key.httpsRedirectPort.rawValue]?.integer.flatMap { $0 > 0 ? Int($0) : nil }
+        guard seen.isEmpty else { return }
+        let advice: String = "name the load balancers in \(Key.trustedProxies.rawValue)"
+        if usesProxyProtocol {
+            self.problems.append("Config.\(Key.proxyProtocol.rawValue) closes all connections: \(advice)")
         }
+        if let hops, hops > 0 { self.problems.append("Config.\(Key.trustedHops.rawValue) has no effect: \(advice)") }
     }
 }

@@ -62,6 +62,9 @@ extension ProxySnapshot {
 extension EnvoyCluster {
     fileprivate mutating func detectOutliers(_ settings: MeshCluster) {
         self.outlierDetection = EnvoyOutlierDetection(settings.settings.passiveHealthCheck)
+        if settings.settings.passiveHealthCheck == nil, !settings.hasFailover {
+            self.outlierDetection.tolerateRestarts()
+        }
         if !self.outlierDetection.hasMaxEjectionPercent {
             self.outlierDetection.maxEjectionPercent = Google_Protobuf_UInt32Value(
                 settings.hasFailover ? ProxyDefaults.ejectedPercentWithFailover : ProxyDefaults.ejectedPercent)
@@ -103,6 +106,17 @@ extension EnvoyCluster {
 }
 
 extension EnvoyOutlierDetection {
+    /// A sidecar that restarts must not be ejected: retries need it when the next one restarts. So failed connections and timeouts
+    /// count by their share in an interval. Envoy counts a timeout as one success and one failure, so a hung instance has 50%.
+    fileprivate mutating func tolerateRestarts() {
+        self.splitExternalLocalOriginErrors = true
+        self.enforcingConsecutiveLocalOriginFailure = 0
+        self.enforcingFailurePercentageLocalOrigin = 100
+        self.failurePercentageThreshold = 40
+        self.failurePercentageMinimumHosts = 1
+        self.failurePercentageRequestVolume = 5
+    }
+
     /// The message is empty without a check, which means Envoy's defaults.
     fileprivate init(_ check: PassiveHealthCheck?) {
         self.init()

@@ -6,7 +6,9 @@ import Units
 // API and ingress gateways accept clients from outside the mesh, directly or through a load balancer.
 
 extension ProxySnapshot {
-    var edgeSettings: EdgeSettings { EdgeSettings { self.config($0.rawValue) } }
+    var edgeSettings: EdgeSettings {
+        EdgeSettings(registration: self.registration.config, defaults: self.settings.proxyConfig)
+    }
 
     /// - Parameter trusted: replaces the filter of `chain` for trusted proxies. Nil if they get the same.
     func edge(
@@ -21,6 +23,9 @@ extension ProxySnapshot {
         try self.addAccessLog(to: &listener)
         listener.filterChains = [chain]
         let settings: EdgeSettings = self.edgeSettings
+        if settings.usesProxyProtocol, settings.trustedProxies.isEmpty {
+            listener.filterChains = [try self.closedChain()]
+        }
         guard !settings.trustedProxies.isEmpty, trusted != nil || settings.usesProxyProtocol else { return listener }
         // The direct source is the peer of the socket, whatever a PROXY header says.
         listener.filterChains[0].filterChainMatch.directSourcePrefixRanges = settings.trustedProxies.map {

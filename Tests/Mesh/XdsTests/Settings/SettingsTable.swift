@@ -359,7 +359,7 @@ enum SettingsTable {
         warned Config.envoy_gateway_bind_addresses.port 7
         obeyed Config.connect_timeout_ms 7
         proxy front {}
-        warned Config.envoy_gateway_proxy_protocol true
+        harmful Config.envoy_gateway_proxy_protocol true
         warned Config.envoy_gateway_trusted_hops 2
         \#(Self.tracing)
         warned Config.envoy_gateway_no_default_bind true
