@@ -115,7 +115,7 @@ def test_http2_and_large_headers_reach_the_service(edge, mesh):
     edge.gives(f"https {STRANGER} False", secure=True)
     words = ["curl", "-skm9", "-o/dev/null", "-w%{http_version} %{http_code}", "-H", f"Host: {HOST}", url]
     assert run(*words).stdout == "2 200"
-    large = {name: "x" * 40_000 for name in "AB"}
+    large = dict.fromkeys("AB", "x" * 40_000)
     assert edge.visit(headers=large) in ("431", "closed")
     mesh.write(*({"Kind": "service-defaults", "Name": name, "MaxRequestHeadersKB": 128} for name in ("edge", "shop")))
     edge.gives(f"http {STRANGER} False", headers=large)
