@@ -115,10 +115,11 @@ def write(run, findings, trouble):
     times = read_times(run.folder)
     run.find_failures(times)
     shortfalls = run.shortfalls(times) if run.crowd and not trouble else []
-    operations, acknowledged, unknown, again = run.crowd.counts() if run.crowd else (0, 0, 0, 0)
+    operations, acknowledged, unknown, again = run.crowd.counts() if run.crowd else (
+        len(times), sum(row[2] == 1 and row[3] for row in times), sum(row[2] == -1 for row in times), 0)
     broken = [f for f in findings if f["outcome"] == "violated"]
     undecided = [f for f in findings if f["outcome"] == "undecided"]
-    has_result = findings if run.crowd else run.drilled
+    has_result = findings if run.crowd or run.scenario.deploy else run.drilled
     status = 1 if broken or run.complaints else 2 if trouble or shortfalls or undecided or not has_result else 0
     result = {
         "scenario": run.scenario.name, "servers": run.count, "seed": run.seed, "seconds": run.seconds,

@@ -17,6 +17,7 @@ import types
 
 import clients
 import consul
+import deploy
 import doctor
 import drills
 import faults
@@ -708,6 +709,8 @@ class Run:
 def perform(scenario, options, net, here):
     """The history's run and the drills, each with a cluster of its own. Returns the exit status."""
     run = Run(scenario, options, net, here)
+    if scenario.deploy:
+        return report.write(run, *attempt(run, lambda: deploy.perform(run)))
     findings, trouble = attempt(run, run.perform) if scenario.faults and options.only != "drills" else ([], None)
     if not options.consul and options.only != "history" and not scenario.has_flood:
         second = Run(scenario, options, net, here, run.folder / "drills")

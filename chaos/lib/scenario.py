@@ -16,6 +16,7 @@
     no_failures = true     # contains only planned work, so no request may fail
     mesh = true            # services with sidecars beside the first two agents, under default deny: see sidecars.py
     envoy = true           # with mesh: the sidecars are Envoys, from PyPI
+    deploy = true          # with envoy: planned work under load, instead of faults and drills: see deploy.py
     health = true          # services beside the agents whose checks always pass: see health.py
     access = true          # turns access control on, and creates and deletes tokens: see revocations.py
     views = true           # checks what the agents answer from their memory, under default deny: see views.py
@@ -47,7 +48,7 @@ KNOWN = {
     "about": str, "servers": int, "agents": int, "seconds": int, "clients": int, "pause": (int, float), "disk": int,
     "watch_disk": bool, "slow_sync": bool, "proxy": bool, "clock": bool, "preload": int, "races": int, "expected_log": list,
     "no_failures": bool, "mesh": bool, "envoy": bool, "health": bool, "access": bool, "views": bool,
-    "previous": bool, "shares": dict, "config": dict, "floors": dict, "fault": list, "drill": list,
+    "previous": bool, "deploy": bool, "shares": dict, "config": dict, "floors": dict, "fault": list, "drill": list,
 }
 FLOORS = {"operations": 50, "elections": 0, "snapshots": 0, "faults": 1}
 
@@ -88,6 +89,9 @@ class Scenario:
             raise Mistake(f"{name}: alerts need mesh = true and envoy = true")
         if self.has_flood and (not self.health or self.access or self.previous):
             raise Mistake(f"{name}: the fault flood needs health = true, and neither access nor previous")
+        self.deploy = data.get("deploy", False)
+        if self.deploy and (not (self.mesh and self.envoy) or self.agents < 3 or self.faults or self.drills or self.previous):
+            raise Mistake(f"{name}: deploy needs mesh, envoy and three agents, and takes no fault, drill or previous")
         if self.mesh and self.agents < 2:
             raise Mistake(f"{name}: mesh needs two agents")
         if (self.mesh or self.views) and self.access:
