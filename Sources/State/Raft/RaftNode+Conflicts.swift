@@ -26,6 +26,12 @@ extension RaftNode {
         return self.log.term(at: index).map { $0 != term } ?? (term > self.log.termBeforeFirst)
     }
 
+    /// True if this server would have a conflict with the other one as its leader.
+    public func isContradicted(by other: RaftNode) -> Bool {
+        let index: LogIndex = max(min(self.knownCommit, other.lastIndex), other.firstIndex.previous)
+        return other.log.term(at: index).map { self.contradictsCommitted(index, term: $0) } ?? false
+    }
+
     /// Call this only for a well-formed append.
     func firstContradiction(in append: Message.Append) -> LogIndex? {
         if self.contradictsCommitted(append.previousIndex, term: append.previousTerm) { return append.previousIndex }

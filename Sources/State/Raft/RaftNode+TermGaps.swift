@@ -12,10 +12,8 @@ extension RaftNode {
         let isSteady: Bool =
             now.since(self.lastLeaderContact) <= self.longestAbsence
             && self.lastLeaderContact.since(self.contactSince ?? now) >= self.settings.electionTimeoutMin
-        // A new cluster has no past, and a single server has nobody to differ from.
-        if isSteady || self.settings.termGapMax == 0 || self.log.lastTerm <= Term(1)
-            || self.configuration.allMembers.count == 1
-        {
+        // A new cluster has no past. A single server skips, too: it may have peers in the past that it has lost.
+        if isSteady || self.settings.termGapMax == 0 || self.log.lastTerm <= Term(1) {
             return self.term.next
         }
         // The generator may have been rolled back with the machine's memory.

@@ -53,6 +53,22 @@ import Units
         return done
     }
 
+    @Test func aSingleServerLeadsAnotherTermAfterEachRollback() {
+        let stage: Stage = .init()
+        stage.settings.termGapMax = RaftSettings().termGapMax
+        var pasts: [RaftNode] = []
+        for _ in 0..<5 {
+            stage.start(1, Stage.Disk(Stage.voters([1]), terms: [2]))
+            let image: RaftNode = stage[1]
+            stage.elect(1)
+            let leader: RaftNode = stage[1]
+            #expect(leader.role == .leader)
+            #expect(!leader.isContradicted(by: image) && !image.isContradicted(by: leader))
+            for past in pasts { #expect(past.term != leader.term && past.isContradicted(by: leader)) }
+            pasts.append(leader)
+        }
+    }
+
     @Test(arguments: [false, true]) func twoPastsAreNoticedAndNeverMixed(isRolledBack: Bool) {
         for seed in scaled(seeds: UInt64(1)...300) {
             var dice = Dice(seed: seed)

@@ -22,6 +22,16 @@ import Testing
         #expect(Simulation.run(seed: seed, level: 4).outcome == .pass)
     }
 
+    /// The cluster shrinks to one voter, whose disk then goes back.
+    @Test func aSingleServerLeadsNoTermTwice() {
+        #expect(["pass", "vacuous"].contains(Simulation.run(seed: 97_000_004, level: 4).outcome.name))
+    }
+
+    /// One past has lost a voter's disk. The other one needs a voter that has removed its candidate in the first.
+    @Test func aRevocationCanHideThatTheVotersAreDivided() {
+        #expect(Simulation.run(seed: 96_000_480, level: 4).outcome == .vacuous("no past has a quorum"))
+    }
+
     @Test func aSeedPlaysTheSameTwice() {
         for seed in scaled(seeds: UInt64(1)...4) {
             #expect(Simulation.run(seed: seed, level: 4).traceHash == Simulation.run(seed: seed, level: 4).traceHash)

@@ -127,10 +127,17 @@ final class PastChecks {
             let side: [NodeID] = servers.filter {
                 ($0.conflict == nil) == (server.conflict == nil) && !$0.hasRevoked(server.nodeID)
             }.map(\.nodeID)
+            // A revocation hides a conflict, because no message gets through. Within one past, it is no excuse.
+            let opponents: [NodeID] = servers.filter { other in
+                guard let own = server.node.replica?.raft, let theirs = other.node.replica?.raft else { return false }
+                return other.hasRevoked(server.nodeID) && theirs.isContradicted(by: own)
+            }.map(\.nodeID)
             let configuration: Configuration = server.currentConfiguration
             return configuration.isEmpty
                 || [configuration.voters, configuration.outgoing].compactMap { $0 }.contains { voters in
-                    2 * voters.count { side.contains($0.id) } <= voters.count
+                    let opposed: Int = voters.count { opponents.contains($0.id) }
+                    if opposed > 0, 2 * opposed >= voters.count { return true }
+                    return 2 * voters.count { side.contains($0.id) } <= voters.count
                         && (servers.contains { $0.conflict != nil }
                             || voters.contains { self.world.slot(of: $0.id) == nil })
                 }
