@@ -13,7 +13,7 @@ extension MigrationRoutes {
         guard (100...600_000).contains(wish.pauseMilliseconds), wish.watchMilliseconds <= 3_600_000 else {
             throw APIError(400, "the pause must be from 100ms to 10m, and the watch at most 1h")
         }
-        guard let record = MigrationRecord(in: try await api.view(.default).registry) else {
+        guard let record = try ServerMigration.readRecord(in: try await api.view(.default).registry) else {
             throw APIError(409, "there is no migration: begin one with serai migrate start")
         }
         if request.query.has("consul-is-lost"), record.phase != .finished {

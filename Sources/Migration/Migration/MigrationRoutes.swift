@@ -82,7 +82,7 @@ public struct MigrationRoutes: Sendable {
     private func phase(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         // A server that lags may not know of the start yet. An agent would then stop standing in for Consul's.
         let registry: Registry = try await api.view(.default).registry
-        let record: MigrationRecord? = MigrationRecord(in: registry)
+        let record: MigrationRecord? = try ServerMigration.readRecord(in: registry)
         let node: Node? = request.origin.flatMap { registry.node(named: $0).value }
         let isReachable: Bool = self.migration?.state.withLock { $0.isReachable } ?? true
         let isFollowed: Bool =
@@ -98,7 +98,7 @@ public struct MigrationRoutes: Sendable {
     }
 
     private func status(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        _ = try await api.view(.default)
+        _ = try ServerMigration.readRecord(in: try await api.view(.default).registry)
         let isFresh: Bool = request.query.has("fresh")
         let question: PeerHTTPRequest = MigrationPath.request("PUT", MigrationPath.status, isFresh ? "?fresh" : "")
         if let answer = try await self.server.askLeader(question, timeout: .seconds(8)), answer.status == 200 {
@@ -121,7 +121,7 @@ public struct MigrationRoutes: Sendable {
     private func start(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let wish: StartRequest = try Self.body(request)
         let registry: Registry = try await api.view(.default).registry
-        var record: MigrationRecord = MigrationRecord(in: registry) ?? MigrationRecord()
+        var record: MigrationRecord = try ServerMigration.readRecord(in: registry) ?? MigrationRecord()
         guard record.phase == .following else {
             throw APIError(
                 409, record.phase == .finished ? "the migration is finished" : "the migration is being finished")

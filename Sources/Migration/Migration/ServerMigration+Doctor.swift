@@ -6,6 +6,14 @@ import Synchronization
 extension ServerMigration {
     /// This server's part of `serai doctor`. Only the leader knows the troubles of the copy.
     public var remarks: Remarks {
+        if self.cluster.currentView?.reading({ MigrationRecord.isUnreadable(in: $0) }) == true {
+            return Remarks(findings: [
+                Finding(
+                    "migration-stalled", .warning, subjects: [self.cluster.identity.nodeName],
+                    summary: "The record of the migration can't be read, so writes, keys and sessions fail.",
+                    remedy: "\(Self.unreadableRemedy).", command: "serai migrate status")
+            ])
+        }
         guard let view = self.cluster.currentView, let record = view.reading({ MigrationRecord(in: $0) }) else {
             return Remarks()
         }

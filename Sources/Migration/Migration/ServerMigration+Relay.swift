@@ -18,9 +18,24 @@ extension ServerMigration: Relay {
     public func takes(_ route: Route) -> Bool { self.isActive.load(ordering: .relaxed) && RelayedRoute(route) != nil }
 
     public func answer(_ request: APIRequest, _ api: HTTPAPI) async throws(APIError) -> APIResponse? {
-        guard let route = request.relayedRoute.flatMap({ RelayedRoute($0) }),
-            let record = try await self.record(.stale, api)
-        else { return nil }
+        guard let route = request.relayedRoute.flatMap({ RelayedRoute($0) }) else { return nil }
+        let found: MigrationRecord?
+        do throws(APIError) {
+            found = try await self.record(.stale, api)
+        } catch {
+            // Without a known owner, services are still found, and the operator can choose one.
+            let isAllowed: Bool =
+                switch route {
+                case .write, .read, .backup: false
+                case .discovery: !request.query.has("consistent")
+                case .restore: request.query.has("consul-is-lost")
+                }
+            if isAllowed, error == Self.unreadableRecord { return nil }
+            var refusal: APIError = error
+            if route == .restore { refusal.closes = true }
+            throw refusal
+        }
+        guard let record = found else { return nil }
         defer { self.requests.subtract(1, ordering: .relaxed) }
         guard self.requests.add(1, ordering: .relaxed).newValue <= Self.mostRequests else {
             throw APIError(ClusterError.overloaded(leaderOnly: false))
@@ -43,12 +58,14 @@ extension ServerMigration: Relay {
 
     /// Nil if Serai is the owner.
     private func record(_ consistency: Consistency, _ api: HTTPAPI) async throws(APIError) -> MigrationRecord? {
+        let view: ReadView
         do throws(ClusterError) {
-            let view: ReadView = try await self.cluster.view(consistency, timeout: api.settings.writeTimeout)
-            return view.reading { MigrationRecord(in: $0) }.flatMap { $0.phase == .finished ? nil : $0 }
+            view = try await self.cluster.view(consistency, timeout: api.settings.writeTimeout)
         } catch {
             throw APIError(error)
         }
+        let record: MigrationRecord? = try Self.readRecord(in: view.registry)
+        return record?.phase == .finished ? nil : record
     }
 
     /// Waits while the record is in one of the phases.

@@ -45,17 +45,14 @@ public final class ServerMigration: Sendable {
     /// Runs until cancelled.
     public func run() async {
         while !Task.isCancelled {
-            guard let (index, record, watch) = self.look() else {
+            guard let (index, record, isUnreadable, watch) = self.look() else {
                 _ = try? await self.cluster.view(.stale, timeout: .seconds(5))
                 if self.cluster.currentView == nil { _ = await pause(.milliseconds(100)) }
                 continue
             }
-            if self.cluster.currentView?.reading({ MigrationRecord.isUnreadable(in: $0) }) == true {
-                self.logger.error(
-                    "the record of the migration can't be read, so this server passes nothing on to Consul")
-            }
+            if isUnreadable { self.logger.error("\(Self.unreadableRecord.text)") }
             let isActive: Bool = record != nil && record?.phase != .finished
-            self.isActive.store(isActive, ordering: .sequentiallyConsistent)
+            self.isActive.store(isActive || isUnreadable, ordering: .sequentiallyConsistent)
             if isActive {
                 await withDiscardingTaskGroup { group in
                     group.addTask { await self.probe() }
@@ -67,6 +64,20 @@ public final class ServerMigration: Sendable {
                 _ = await pause(.seconds(1))
             }
         }
+    }
+
+    static let unreadableRemedy: String =
+        "Run the newest version of Serai that this cluster has used. If that does not help, stop Consul, and make Serai "
+        + "the owner: give a backup of the last owner to serai snapshot restore -consul-is-lost"
+    static var unreadableRecord: APIError {
+        APIError(500, "the record of the migration can't be read, so Consul may own the data. \(Self.unreadableRemedy)")
+    }
+
+    /// Nil only if there is no migration.
+    static func readRecord(in registry: Registry) throws(APIError) -> MigrationRecord? {
+        if let record = MigrationRecord(in: registry) { return record }
+        if MigrationRecord.isUnreadable(in: registry) { throw Self.unreadableRecord }
+        return nil
     }
 
     /// Logs at most one line a minute for each task.
@@ -81,10 +92,11 @@ public final class ServerMigration: Sendable {
     }
 
     /// Keeps no state, because that would keep its rows in memory.
-    private func look() -> (index: LogIndex, record: MigrationRecord?, watch: [WatchKey])? {
-        self.cluster.currentView?.reading {
-            ($0.appliedIndex, MigrationRecord(in: $0), MigrationRecord.found(in: $0).watch)
-        }
+    private func look() -> (index: LogIndex, record: MigrationRecord?, isUnreadable: Bool, watch: [WatchKey])? {
+        guard let registry = self.cluster.currentView?.registry else { return nil }
+        let record: MigrationRecord? = MigrationRecord(in: registry)
+        let isUnreadable: Bool = record == nil && MigrationRecord.isUnreadable(in: registry)
+        return (registry.appliedIndex, record, isUnreadable, MigrationRecord.found(in: registry).watch)
     }
 
     /// Runs the mirror while this server leads, and ends a pause that lasts too long. Returns when the migration is over.
@@ -96,7 +108,7 @@ public final class ServerMigration: Sendable {
             self.state.withLock { ($0.mirror, $0.client) = (nil, nil) }
         }
         while !Task.isCancelled {
-            guard let (index, found, watch) = self.look() else {
+            guard let (index, found, _, watch) = self.look() else {
                 _ = await pause(.milliseconds(100))
                 continue
             }
