@@ -24,11 +24,33 @@ public struct ConfigurationCopy {
     public init(movePaths: @escaping (String) -> String) { self.movePaths = movePaths }
 
     /// Moves the paths in a file of HCL or JSON, and empties the initial management token.
-    public func file(_ text: String) -> String {
-        // The agent's own files are valid. Others in its directories have no keys that we know.
-        guard let document = try? HCLDocument.parse(Array(text.utf8), syntax: .hcl, file: "") else {
-            return self.movePaths(text)
+    /// - Returns: with `isParsed` false, the paths have stayed, because they can't be told from the user's text.
+    public func file(_ text: String) -> (text: String, isParsed: Bool) {
+        if let copy = self.document(text) { return (copy, true) }
+        // The parser takes only objects, but other JSON is valid, too.
+        let opening: String = "{\"value\":"
+        if let copy = self.document("\(opening)\(text)}") {
+            return (String(copy.dropFirst(opening.count).dropLast()), true)
         }
+        return (Self.withoutManagementToken(text), false)
+    }
+
+    /// Empties the quoted values that follow the names of the token.
+    private static func withoutManagementToken(_ text: String) -> String {
+        guard text.lowercased().firstRange(of: "acl") != nil else { return text }
+        let signs: [String] = self.managementKeys.compactMap(\.last).flatMap { ["\($0)=", "\($0):"] }
+        let parts: [Substring] = text.split(omittingEmptySubsequences: false) { $0 == "\"" }
+        var copy: [Substring] = parts
+        for place in parts.indices.dropFirst() where !parts[place - 1].isEmpty {
+            let before: String = parts[max(0, place - 2)..<place].joined(separator: "")
+            let compact: String = before.lowercased().filter { !$0.isWhitespace }
+            if signs.contains(where: { compact.hasSuffix($0) }) { copy[place] = parts[place].drop { !$0.isNewline } }
+        }
+        return copy.joined(separator: "\"")
+    }
+
+    private func document(_ text: String) -> String? {
+        guard let document = try? HCLDocument.parse(Array(text.utf8), syntax: .hcl, file: "") else { return nil }
         var pieces: [HCLPosition: Piece] = [:]
         Self.collect(document, at: [], into: &pieces)
         var result: String = ""
@@ -47,15 +69,17 @@ public struct ConfigurationCopy {
         return result + self.rewritten(open.source, of: open.piece)
     }
 
-    /// Does the same for the arguments of `agent`.
+    /// Does the same for the arguments of `agent`. The running agent has parsed them.
     public func arguments(_ words: [String]) -> [String] {
         zip([""] + words, words).map { before, word in
             if ["-node-meta", "--node-meta"].contains(where: { before == $0 || word.hasPrefix("\($0)=") }) {
                 return word
             }
             for flag in ["-hcl", "--hcl"] {
-                if before == flag { return self.file(word) }
-                if word.hasPrefix("\(flag)=") { return "\(flag)=" + self.file(String(word.dropFirst(flag.count + 1))) }
+                if before == flag { return self.file(word).text }
+                if word.hasPrefix("\(flag)=") {
+                    return "\(flag)=" + self.file(String(word.dropFirst(flag.count + 1))).text
+                }
             }
             return self.movePaths(word)
         }

@@ -150,10 +150,14 @@ struct ServiceFiles {
         }
         var bytes: [UInt8] = try await self.machine.agent.asOwner { try UserFiles.read(from) }
         let isState: Bool = to.hasPrefix("\(self.data)/")
-        if isState ? from == self.machine.folder.joinFile : to.hasSuffix(".hcl") || to.hasSuffix(".json"),
-            let text = String(validating: bytes, as: UTF8.self)
-        {
-            bytes = Array(self.rewriting.file(text).utf8)
+        if isState ? from == self.machine.folder.joinFile : to.hasSuffix(".hcl") || to.hasSuffix(".json") {
+            let copy: (text: String, isParsed: Bool)? = String(validating: bytes, as: UTF8.self).map(
+                self.rewriting.file)
+            if let copy { bytes = Array(copy.text.utf8) }
+            if copy?.isParsed != true {
+                Output.error(
+                    "Warning: \(from) is not valid HCL or JSON in UTF-8. Check \(to) for old paths and for tokens.")
+            }
         }
         if !isState { self.warnOfManagementToken(in: bytes, of: to) }
         // An interrupted run may have written it.

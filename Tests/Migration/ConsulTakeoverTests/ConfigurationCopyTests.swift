@@ -19,7 +19,22 @@ struct ConfigurationCopyTests {
         #"["PATH"]"#,
     ])
     func aFileKeepsItsTextAndLosesTheManagementToken(sample: String) {
-        #expect(self.copy.file(self.before(sample)) == self.after(sample))
+        let (text, isParsed): (String, Bool) = self.copy.file(self.before(sample))
+        #expect(text == self.after(sample))
+        #expect(isParsed)
+    }
+
+    @Test(arguments: [
+        #"{"node_meta": {"a": "/old"}, "acl": {"tokens": {"master" : "SECRET", "agent": "s3""#,
+        "acl { tokens { initial_management = \"SECRET\" } }\nnode_meta { a = \"/old\"\n",
+        "acl_master_token = \"SECRET\nnode_meta { a = \"/old\" }\n",
+        #"acl { tokens { master = "" agent = "s3""#,
+        #"database { master = "db1""#,
+    ])
+    func anInvalidFileIsReportedAndLosesOnlyTheManagementToken(sample: String) {
+        let (text, isParsed): (String, Bool) = self.copy.file(self.before(sample))
+        #expect(text == self.after(sample))
+        #expect(!isParsed)
     }
 
     @Test func flagsFollowTheSameRules() {
