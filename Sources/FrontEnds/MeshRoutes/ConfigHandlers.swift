@@ -34,7 +34,9 @@ enum ConfigHandlers {
         if let conflict = registry.conflict(writing: entry) { throw APIError(500, conflict) }
         let isWritten = try await api.write(request, needs: nil) {
             documents throws(ClusterError) in
-            try await documents.put(stored, ifModifiedAt: index)
+            try await documents.prepareServers(for: entry.featureLevel)
+            guard entry.isPermissive, index == nil else { return try await documents.put(stored, ifModifiedAt: index) }
+            return try await self.put(permissive: entry, documents)
         }
         for problem in isWritten ? entry.settingsWithoutEffect : [] {
             api.logger.warning(
@@ -42,6 +44,19 @@ enum ConfigHandlers {
                 metadata: ["kind": "\(entry.kind.rawValue)", "name": "\(entry.name)", "setting": "\(problem)"])
         }
         return .bool(request, isWritten)
+    }
+
+    /// The write may be allowed only because the stored entry is permissive. So it must replace exactly that one.
+    private static func put(
+        permissive entry: ConfigEntry, _ documents: DocumentStore
+    ) async throws(ClusterError) -> DocumentStore.Outcome {
+        let outcome: DocumentStore.Outcome = try await documents.change(entry.kind.rawValue, entry.documentName) {
+            _, registry throws(ClusterError) in
+            if let conflict = registry.conflict(writing: entry) { throw .refused(.failed, conflict) }
+            return .put(entry.document)
+        }
+        if outcome == .outdated { throw .refused(.unavailable, "other requests change this entry at the same time") }
+        return outcome
     }
 
     /// What callers need to see all entries of the kinds in the path. Nothing for a single entry.

@@ -35,7 +35,8 @@ public struct TrafficHandlers: Sendable {
         return .bool(request, true)
     }
 
-    /// With `?subsets`, a pair has one row for each subset of its destination.
+    /// With `?subsets`, a pair has one row for each subset of its destination. `?plain` adds the connections without
+    /// mutual TLS, with an empty source.
     func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let text = request.query.first("since") ?? "24h"
         guard let time = GoDuration.parse(text), time.rawValue >= 1_000_000_000 else {
@@ -47,8 +48,9 @@ public struct TrafficHandlers: Sendable {
             ? (try self.store().traffic(ofLast: seconds, at: Self.now), [])
             : try await self.everywhere(api, request, seconds: seconds)
         let sums: Traffic = try request.flag("subsets") == true ? all : all.withoutSubsets
+        let showsPlain: Bool = try request.flag("plain") == true
         let seen: Traffic = sums.filter { pair, _ in
-            request.caller.permits(.read(.service, pair.source))
+            (pair.isPlain ? showsPlain : request.caller.permits(.read(.service, pair.source)))
                 && request.caller.permits(.read(.service, pair.destination))
         }
         return .json(request, encoding: TrafficList(seen, seconds: seconds, missing: missing))
@@ -58,7 +60,7 @@ public struct TrafficHandlers: Sendable {
     public func everywhere(
         _ api: HTTPAPI, _ request: APIRequest, seconds: UInt64
     ) async throws(APIError) -> (traffic: Traffic, missing: [String]) {
-        let question = api.question("\(NodePath.traffic)?here&subsets&since=\(seconds)s", for: request)
+        let question = api.question("\(NodePath.traffic)?here&subsets&plain&since=\(seconds)s", for: request)
         var traffic = try self.store().traffic(ofLast: seconds, at: Self.now)
         var missing: [String] = []
         for other in try await api.server.askOthers(question, timeout: .seconds(2)) {

@@ -34,6 +34,9 @@ struct ServiceTopology: AccessFiltered {
     var upstreams: [Neighbour]
     var downstreams: [Neighbour]
     var isFiltered = false
+    var isPermissive: Bool = false
+    /// The connections without mutual TLS of the last day. Nil if none was in use, or nobody asked for them.
+    var plain: TrafficCounts?
 
     mutating func removeHidden(from caller: Caller) -> Bool {
         let (up, down) = (self.upstreams.removeHidden(from: caller), self.downstreams.removeHidden(from: caller))
@@ -70,7 +73,7 @@ extension Registry {
             names.formUnion(Set(folded).subtracting(names.map(\.asciiLowercased)))
         }
         add(traffic.keys.filter { $0.source == own }.map(\.destination), to: &upstreams)
-        add(traffic.keys.filter { $0.destination == own }.map(\.source), to: &downstreams)
+        add(traffic.keys.filter { $0.destination == own && !$0.isPlain }.map(\.source), to: &downstreams)
         let settings = self.serviceSettings(service)
         let intentions = self.changes(ofDocuments: ConfigEntry.Kind.serviceIntentions.rawValue)
         let ownRules = self.rules(toward: service, fallback: fallback).value
@@ -91,11 +94,15 @@ extension Registry {
                     TrafficPair(source: source.asciiLowercased, destination: destination.asciiLowercased)])
             return .init(line: lines[name] ?? ServiceLine(name: name), link: link)
         }
-        let topology = ServiceTopology(
+        var topology = ServiceTopology(
             speaks: settings.value.protocol, isTransparent: isTransparent || settings.value.redirection.isOn,
             upstreams: upstreams.sorted(by: utf8Precedes).map { neighbour($0, service, $0) },
             downstreams: downstreams.sorted(by: utf8Precedes).map { neighbour($0, $0, service) }, isFiltered: isFiltered
         )
+        if reader.permits(.read(.service, service)) {
+            topology.isPermissive = settings.value.isPermissive
+            topology.plain = traffic[TrafficPair(plainTo: own)]
+        }
         return Answer(
             value: topology, index: self.topologyIndex(of: service),
             watch: Self.catalogWatch + settings.watch + intentions.watch)
@@ -150,6 +157,8 @@ struct TopologyHandlers {
             writer.object { writer in
                 writer.field("Protocol", topology.speaks.rawValue)
                 writer.field("TransparentProxy", topology.isTransparent)
+                if topology.isPermissive { writer.field("MutualTLSMode", "permissive") }
+                if let plain = topology.plain { writer.field("PlainConnections", plain.connections) }
                 writer.array("Upstreams", topology.upstreams) { $0.serviceLine($1.line, datacenter, $1.link) }
                 writer.array("Downstreams", topology.downstreams) { $0.serviceLine($1.line, datacenter, $1.link) }
                 writer.field("FilteredByACLs", topology.isFiltered)

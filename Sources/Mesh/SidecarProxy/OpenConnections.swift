@@ -8,7 +8,7 @@ import Synchronization
 final class OpenConnections: Sendable {
     private struct Connection {
         var channel: any Channel
-        /// The service in the client's certificate; nil for local connections, and until the TLS handshake has identified it.
+        /// The service in the client's certificate; "" for local connections. Nil until the connection is admitted.
         var source: String?
     }
 
@@ -53,7 +53,12 @@ final class OpenConnections: Sendable {
     @discardableResult
     func enforce(_ rules: ConnectionRules) -> Int {
         let sources: [String: Bool] = rules.Sources.dictionary
-        let allows: @Sendable (String) -> Bool = { sources[$0] ?? rules.Others }
+        return self.allow { sources[$0] ?? rules.Others }
+    }
+
+    /// Like `enforce`, with a decision for each source.
+    @discardableResult
+    func allow(_ allows: @escaping @Sendable (String) -> Bool) -> Int {
         let denied = self.state.withLock { state in
             state.allows = allows
             return state.open.values.filter { $0.source.map { !allows($0) } ?? false }.map(\.channel)

@@ -96,6 +96,7 @@ private actor ProxyRun {
     private let logger: Logger
     private var leaf: AgentLeaf?
     private var roots: AgentRoots?
+    private var rules: ConnectionRules?
     private var tasks: [Task<Void, Never>] = []
     private var upstreams: [ProxyDefinition.Upstream: Task<Void, Never>] = [:]
     private var isStopped = false
@@ -156,20 +157,15 @@ private actor ProxyRun {
             Task {
                 await self.follow(AgentRoots.self, "/v1/agent/connect/ca/roots", "roots") { await self.apply($0) }
             },
+            Task {
+                await self.follow(ConnectionRules.self, "/v1/agent/connect/rules/\(service)", "rules") {
+                    await self.enforce($0)
+                }
+            },
         ]
         guard let address = self.definition.listen, let application = self.definition.application else { return }
         let (state, ports) = (self.state, self.definition.ports)
-        let logger = self.logger
         self.tasks += [
-            Task {
-                await self.follow(ConnectionRules.self, "/v1/agent/connect/rules/\(service)", "rules") { rules in
-                    let ended = state.inbound.enforce(rules)
-                    if ended > 0 {
-                        logger.info(
-                            "closed connections that intentions no longer allow", metadata: ["count": "\(ended)"])
-                    }
-                }
-            },
             Task {
                 let listener = InboundListener(state: state, application: application, ports: ports)
                 await self.listen(address, for: "the mesh", mayOpen: { state.inbound.hasRules }) { group in
@@ -177,7 +173,7 @@ private actor ProxyRun {
                     state.listener.withLock { $0 = channel }
                     return channel
                 }
-            },
+            }
         ]
     }
 
@@ -188,6 +184,36 @@ private actor ProxyRun {
         await BlockingQuery(api: self.api, path: path).run(type, take) { error, count in
             logger.complain(that: what, failed: error, count)
         }
+    }
+
+    private func enforce(_ rules: ConnectionRules) {
+        let old: ConnectionRules? = self.rules
+        self.rules = rules
+        let mayCall: Bool = rules.OutboundNeedsEnvoy == nil
+        let ended: Int = self.state.inbound.enforce(rules)
+        self.state.outbound.allow { _ in mayCall }
+        if ended > 0, rules.InboundNeedsEnvoy == nil {
+            self.logger.info("closed connections that intentions no longer allow", metadata: ["count": "\(ended)"])
+        }
+        if self.definition.listen != nil {
+            self.report(rules.InboundNeedsEnvoy, after: old?.InboundNeedsEnvoy, direction: "inbound")
+        }
+        self.report(rules.OutboundNeedsEnvoy, after: old?.OutboundNeedsEnvoy, direction: "outbound")
+        for setting in rules.Ignored ?? [] where old?.Ignored?.contains(setting) != true {
+            self.logger.warning(
+                "a setting of this proxy is ignored",
+                metadata: ["reason": "\(setting) has no effect: only Envoy obeys it"])
+        }
+    }
+
+    private func report(_ settings: [String]?, after old: [String]?, direction: String) {
+        if settings == old { return }
+        guard let names = settings?.joined(separator: ", ") else {
+            return self.logger.info("this proxy accepts connections again", metadata: ["direction": "\(direction)"])
+        }
+        self.logger.error(
+            "this proxy refuses all connections, because only Envoy can enforce a setting",
+            metadata: ["direction": "\(direction)", "setting": "\(names)"])
     }
 
     private func apply(_ leaf: AgentLeaf) {
@@ -217,10 +243,11 @@ private actor ProxyRun {
         let path = UpstreamPath()
         let follower = UpstreamFollower(upstream, path, api: self.api, logger: self.logger)
         let listener = UpstreamListener(state: self.state, upstream: upstream, path: path)
+        let mayOpen: @Sendable () -> Bool = { [state] in path.isKnown && state.outbound.hasRules }
         await withTaskGroup(of: Void.self) { group in
             group.addTask { await follower.run() }
             group.addTask {
-                await self.listen(upstream.listen, for: upstream.service, mayOpen: { path.isKnown }) { group in
+                await self.listen(upstream.listen, for: upstream.service, mayOpen: mayOpen) { group in
                     try await listener.open(on: group)
                 }
             }

@@ -15,7 +15,9 @@ struct UpstreamListener: Sendable {
     func open(on group: any EventLoopGroup) async throws -> any Channel {
         try await ServerBootstrap.relaying(on: group).childChannelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
-                guard self.state.outbound.add(channel) else { throw ChannelError.ioOnClosedChannel }
+                guard self.state.outbound.add(channel), self.state.outbound.admit(channel, from: "") else {
+                    throw ChannelError.ioOnClosedChannel
+                }
                 try channel.pipeline.syncOperations.addHandler(RelayEnd())
                 // Wait, because the channel is registered only after this closure.
                 channel.eventLoop.execute { self.connect(channel, to: self.path.candidates()[...]) }

@@ -88,6 +88,20 @@ extension Translation {
                 dropped.append(field)
             }
         }
+        // An extension that Serai lacks must not take an `ext-authz` beside it along.
+        if let place = dropped.firstIndex(of: "EnvoyExtensions") {
+            let usable: [JSONValue] = json[field: "EnvoyExtensions"].elements.filter { one in
+                var alone: [String: JSONValue] = fields
+                alone["EnvoyExtensions"] = .array([one])
+                return (try? ConfigEntry(reading: HCLValue(json: JSONValue(alone)))) != nil
+            }
+            var reduced: [String: JSONValue] = fields
+            reduced["EnvoyExtensions"] = .array(usable)
+            if !usable.isEmpty, (try? ConfigEntry(reading: HCLValue(json: JSONValue(reduced)))) != nil {
+                fields = reduced
+                dropped[place] = "a part of EnvoyExtensions"
+            }
+        }
         guard hasSettingsOnly, let entry = try? ConfigEntry(reading: HCLValue(json: JSONValue(fields))) else {
             self.report.leftOut.add("Config entries of the kind \(kind.rawValue): \(why)", name)
             return nil

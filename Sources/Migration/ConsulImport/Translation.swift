@@ -139,7 +139,8 @@ public struct Translation: Sendable {
                 }
                 if proxy.text("MutualTLSMode") == "permissive" {
                     self.report.remarks.add(
-                        "Proxies with permissive mTLS. With Serai they refuse plain connections", name)
+                        "Proxies with permissive mTLS in their registration. Serai obeys it only in config entries",
+                        name)
                 }
             }
         }

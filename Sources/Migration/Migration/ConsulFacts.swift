@@ -2,6 +2,7 @@ import ConsulGossip
 import ConsulImport
 import ConsulRecords
 import JSON
+import MeshPolicy
 import Registry
 import Units
 
@@ -127,12 +128,23 @@ extension Translation {
             + "Register them with a client agent, or deregister them"
     }
 
-    /// An extension may refuse calls, as `ext-authz` does. Nil if no config entry has one.
+    /// An extension may refuse calls, as `ext-authz` does. Nil if all extensions of the config entries come along.
     public var extensionObstacle: String? {
-        let entries: [JSONValue] = (self.state.records[.entry] ?? []).filter { !$0[field: "EnvoyExtensions"].isEmpty }
+        let entries: [JSONValue] = (self.state.records[.entry] ?? []).filter { self.losesExtension($0) }
         if entries.isEmpty { return nil }
         let names: [String] = entries.map { "\($0.text("Kind"))/\($0.text("Name"))" }
-        return "A sidecar would lose its EnvoyExtensions when its machine moves. Remove them from: \(listing(names))"
+        return "A sidecar would lose EnvoyExtensions that Serai does not support when its machine moves. "
+            + "Change or remove them in: \(listing(names))"
+    }
+
+    private func losesExtension(_ record: JSONValue) -> Bool {
+        let count: Int = record[field: "EnvoyExtensions"].elements.count
+        if count == 0 { return false }
+        guard record.isInDefaultScope(), let kind = ConfigEntry.Kind(rawValue: record.text("Kind")),
+            let entry = self.rows.configEntry(kind, record.text("Name")).value,
+            let taken = try? JSONValue.parse(entry.body)
+        else { return true }
+        return taken[field: "EnvoyExtensions"].elements.count < count
     }
 
     /// The programs that use a server of Consul as their agent. They stop the finish until that machine has moved.

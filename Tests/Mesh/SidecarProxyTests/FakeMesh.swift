@@ -81,6 +81,9 @@ final class FakeMesh: AgentAPI {
 
     /// - Parameter name: the service in the certificate. Nil to use `service`.
     func tellLeaf(_ service: String, as name: String? = nil, signedAt time: UnixSeconds = .now()) throws {
+        // A proxy opens no listener without rules.
+        let hasRules: Bool = self.state.withLock { $0.answers["/v1/agent/connect/rules/\(service)"] != nil }
+        if !hasRules { try self.tellRules(service, [:]) }
         let leaf = try self.leaf(name ?? service, signedAt: time)
         self.tell(
             "/v1/agent/connect/ca/leaf/\(service)",

@@ -16,6 +16,8 @@ struct CentralDefaults {
     private var entries: [String: Fields] = [:]
     /// True if the caller may not read an entry that would apply, whether it exists or not.
     private(set) var isReduced: Bool = false
+    /// An entry or a block that can't be read. Then the merged blocks are incomplete, and must not be shown.
+    private(set) var unreadable: String?
 
     /// The fields of `service-defaults` that become keys of a proxy's `Config`.
     private static let proxyKeys: [String: String] = [
@@ -41,7 +43,8 @@ struct CentralDefaults {
     mutating func merge(into service: inout ServiceInstance) {
         let isSidecar: Bool = service.kind == "connect-proxy"
         guard isSidecar || service.kind.hasSuffix("-gateway") else { return }
-        let written: Fields = (try? JSONValue.parse(service.proxyJSON))?.fields ?? [:]
+        let written: Fields =
+            service.proxyJSON.isEmpty ? [:] : self.parse(service.proxyJSON, of: "the Proxy block of \"\(service.id)\"")
         let shared: Fields = self.entry(.proxyDefaults, "global")
         let own: Fields = self.entry(
             .serviceDefaults, isSidecar ? written.text("DestinationServiceName") : service.name)
@@ -125,11 +128,19 @@ struct CentralDefaults {
         var fields: Fields = [:]
         if let need = kind.needToRead(name), !self.caller.permits(need) {
             self.isReduced = true
-        } else if let entry = self.registry.configEntry(kind, name).value, entry.isVisible(to: self.caller) {
-            fields = (try? JSONValue.parse(entry.body))?.fields ?? [:]
+        } else if let entry = self.registry.configEntry(kind, name).value {
+            if entry.isVisible(to: self.caller) { fields = self.parse(entry.body, of: "the config entry \(key)") }
+        } else if self.registry.document(kind.rawValue, namedExactly: ConfigEntry.documentName(name)).value != nil {
+            self.unreadable = "the config entry \(key)"
         }
         self.entries[key] = fields
         return fields
+    }
+
+    private mutating func parse(_ bytes: [UInt8], of what: String) -> Fields {
+        if let json = try? JSONValue.parse(bytes) { return json.fields }
+        self.unreadable = what
+        return [:]
     }
 }
 

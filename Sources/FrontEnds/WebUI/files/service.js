@@ -23,13 +23,13 @@ const worst = ['critical', 'warning', 'maintenance', 'passing']
  */
 export function open(main, signal, { name, section, instance: chosen }) {
   /** Parts of the page by the path of their request. */
-  let rows, sidecars = [], rules, others, refusal, overview, journal, certificates = [], isPlaced = false
+  let rows, sidecars = [], rules, others, refusal, overview, journal, topology, certificates = [], isPlaced = false
   /** Made once for each answer and not for each letter of the search. @type {any[]|null} */
   let instances = null
   let word = '', isPartial = false
   const page = { title: name, draw(state) { ({ overview, isPartial } = state); draw() } }
   const path = encodeURIComponent(name)
-  const around = traffic(signal, name, draw), ways = routing(signal, name, draw)
+  const around = traffic(signal, name, value => { topology = value; draw() }), ways = routing(signal, name, draw)
 
   follow(`health/service/${path}`, value => {
     if (rows !== value) instances = null
@@ -169,6 +169,7 @@ export function open(main, signal, { name, section, instance: chosen }) {
     const answer = source => ({ yes: 'yes', no: 'no', some: 'some requests' })[answerOf(deciding(rules, source, name))]
     return h('section', { 'aria-labelledby': 'callers', key: 'callers' }, h('header', {}, h('h2', { id: 'callers' }, 'Who may call it'),
       h('a', { href: `${to('intentions')}?destination=${path}` }, 'Try a request')),
+      permissive(topology),
       !named.length ? others !== undefined && h('p', {}, others ? 'Every service' : 'No service')
       : h('table', { class: 'rules' }, h('tbody', {},
         named.map(source => h('tr', { key: source },
@@ -203,6 +204,15 @@ export function open(main, signal, { name, section, instance: chosen }) {
       h('header', {}, h('h2', { id: 'about' }, 'Registered with')), h('dl', { class: 'about' }, facts))
   }
   return page
+}
+
+/** Callers without a certificate, whom no intention stops. @param {any} topology */
+function permissive(topology) {
+  if (topology?.MutualTLSMode !== 'permissive') return null
+  if (!topology.TransparentProxy) return h('p', { key: 'permissive', class: 'dim' }, 'Permissive mTLS has no effect: its sidecars are not transparent.')
+  const plain = topology.PlainConnections
+  return h('p', { key: 'permissive' }, h('span', { class: 'warning' }, 'Permissive mTLS'), ': callers outside the mesh need no intention. ',
+    plain === undefined ? 'No plain connection' : plain ? many(plain, 'plain connection') : 'Older plain connections were in use', ' in the last 24 hours.')
 }
 
 /** The instances of a service. @param {any[]} rows @param {any[]} sidecars */

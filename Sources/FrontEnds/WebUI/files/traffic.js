@@ -100,7 +100,7 @@ export const pairs = (signal, show) => counted(signal, rates => show((source, de
 /**
  * @param {AbortSignal} signal
  * @param {string} name
- * @param {() => void} changed called when there is something new to draw
+ * @param {(topology: any) => void} changed called when there is something new to draw
  */
 export function traffic(signal, name, changed) {
   /** @type {any} */
@@ -115,12 +115,12 @@ export function traffic(signal, name, changed) {
       isCounting = true
       counted(signal, take)
     }
-    changed()
+    changed(near)
   }, signal, () => {}, 10)
   const take = (found, why) => {
     rates = found ?? rates
     problem = why
-    changed()
+    changed(near)
   }
   if (hasMetrics) {
     measure(['consul_source_service', 'consul_destination_service'],

@@ -1,3 +1,4 @@
+import MeshPolicy
 import Registry
 import Units
 
@@ -22,6 +23,8 @@ public struct CatalogFacts: Sendable, Equatable, Codable {
     /// Servers and client agents, but no nodes that were registered by hand.
     public var nodes: [Node] = []
     public var deadRoutes: [DeadRoute] = []
+    /// See `Registry.permissiveServices`. Nil from releases up to 0.4.0.
+    public var permissive: [String]?
     /// The seconds until the mesh's CA can sign no more, unless an operator acts. Nil without a CA.
     public var authoritySeconds: Int64?
     /// Why the leader can't use Vault.
@@ -44,6 +47,7 @@ public struct CatalogFacts: Sendable, Equatable, Codable {
                     isFailed: $0.status == .critical)
             }
         }
+        self.permissive = registry.permissiveServices
         self.deadRoutes = DeadRoute.all(in: registry, datacenter: datacenter)
     }
 }

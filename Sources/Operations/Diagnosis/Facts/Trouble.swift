@@ -9,7 +9,7 @@ public struct Trouble: Sendable, Equatable, Codable {
         /// Nothing. The second kind is for the last day.
         case certificateExpiring, certificateEnding
         /// A service.
-        case leafExpiring
+        case leafExpiring, plainConnections
         /// Nothing.
         case nameTaken, syncStuck
         /// The id of a service or check.

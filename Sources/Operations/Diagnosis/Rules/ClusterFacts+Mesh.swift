@@ -6,6 +6,18 @@ extension ClusterFacts {
 
     var meshFindings: [Finding] { [self.expiringAuthority, self.failingVault, self.deadRoutes].compactMap { $0 } }
 
+    var meshNotes: [String] {
+        guard let names = self.catalog?.permissive, !names.isEmpty else { return [] }
+        let whom: String = names.contains("*") ? "all services that don't say strict" : Words.list(names)
+        return ["Mutual TLS is permissive for \(whom)."]
+    }
+
+    /// An agent remembers plain connections for some minutes after their service has stopped accepting them.
+    func isStrictAgain(_ trouble: Trouble) -> Bool {
+        guard trouble.kind == .plainConnections, let names = self.catalog?.permissive else { return false }
+        return !names.contains("*") && !names.contains(trouble.object)
+    }
+
     private var expiringAuthority: Finding? {
         guard let left = self.catalog?.authoritySeconds, left <= 30 * Self.day else { return nil }
         let end: String = left > 0 ? "expires in \(Words.time(milliseconds: UInt64(left) * 1_000))" : "has expired"

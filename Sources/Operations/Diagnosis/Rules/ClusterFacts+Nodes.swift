@@ -74,7 +74,7 @@ extension ClusterFacts {
     /// One finding for each kind, however many nodes have it.
     var troubleFindings: [Finding] {
         let all: [(node: String, trouble: Trouble)] = self.troubles.sorted { $0.key < $1.key }.flatMap { node, own in
-            own.filter { !self.isExplained($0.kind, on: node) }.map { (node, $0) }
+            own.filter { !self.isExplained($0.kind, on: node) && !self.isStrictAgain($0) }.map { (node, $0) }
         }
         return Trouble.Kind.allCases.compactMap { kind in
             let found: [(node: String, trouble: Trouble)] = all.filter { $0.trouble.kind == kind }
@@ -190,6 +190,12 @@ extension ClusterFacts {
                 remedy: "Start their Envoys. If they run, their logs say why they don't reach the agent's gRPC port. "
                     + Self.token("service:write for the proxy's service", in: "service.token"),
                 command: Shell.line("serai connect envoy -token-file service.token -proxy-id \(value: object)"))
+        case .plainConnections:
+            Advice(
+                code: "plain-connections", headline: "Connections without mutual TLS still arrive on",
+                remedy: "No intention applies to them. Give their callers sidecars, then set MutualTLSMode to strict. "
+                    + "The callers are among the peers of Envoy that the command lists.",
+                command: "sudo ss -tnp state established")
         case .serversWentBack:
             Advice(
                 code: "writes-lost", headline: "The servers have lost acknowledged writes, as was seen on",

@@ -13,6 +13,11 @@ public struct TrafficPair: Hashable, Sendable {
         self.destination = destination
         self.subset = subset
     }
+
+    /// The connections without mutual TLS that a permissive service accepts. Their callers have no name.
+    public init(plainTo destination: String) { self.init(source: "", destination: destination) }
+
+    public var isPlain: Bool { self.source.isEmpty }
 }
 
 /// How often a service has called another one, and how much of it failed.

@@ -44,6 +44,14 @@ public final class TrafficTally: Sendable {
         }
     }
 
+    /// The services whose plain connections were in use in the last 5 minutes, in order.
+    public func plainDestinations(at now: Instant) -> [String] {
+        let recent: [TrafficPair: Series] = self.state.withLock { state in
+            state.total.filter { $0.key.isPlain && now < $0.value.lastCall + Self.grace }
+        }
+        return recent.keys.map(\.destination).sorted()
+    }
+
     /// Everything since the last call.
     public func takeNews() -> Traffic {
         self.state.withLock { state in
@@ -56,7 +64,7 @@ public final class TrafficTally: Sendable {
     public func putBack(_ news: Traffic) { self.state.withLock { $0.news.add(news, upTo: self.most) } }
 
     public var metrics: [Metric] {
-        let total: Traffic = self.state.withLock { $0.total.mapValues(\.counts) }
+        let total: Traffic = self.state.withLock { $0.total.mapValues(\.counts) }.filter { !$0.key.isPlain }
         let kinds: [(String, KeyPath<TrafficCounts, UInt64>)] = [
             ("requests", \.requests), ("failures", \.failures), ("refusals", \.refusals),
             ("connections", \.connections),

@@ -1,0 +1,68 @@
+import HCL
+import Registry
+import Units
+
+/// What the defaults of a service ask for, and the built-in proxy can't do. Each text names a setting and its entry.
+public struct EnvoyOnlySettings: Sendable, Equatable {
+    /// The settings that may refuse calls to the service.
+    public private(set) var inbound: [String] = []
+    /// The settings that may refuse the service's own calls.
+    public private(set) var outbound: [String] = []
+    /// The settings without which nobody gets more access.
+    public private(set) var ignored: [String] = []
+
+    fileprivate mutating func add(_ document: Document) {
+        let place: String = "\(document.kind)/\(document.name)"
+        guard let entry = ConfigEntry(document) else {
+            self.inbound.append("the unreadable entry \(place)")
+            self.outbound.append("the unreadable entry \(place)")
+            return
+        }
+        let fields: EntryFields = entry.fields
+        for one in fields.list("EnvoyExtensions") {
+            let text: String = "the extension \(one.text("Name")) of \(place)"
+            if entry.with(onlyExtension: one.value).restrictingExtensions.isEmpty {
+                self.ignored.append(text)
+            } else if Self.isOutbound(one.object("Arguments")) {
+                self.outbound.append(text)
+            } else {
+                self.inbound.append(text)
+            }
+        }
+        var names: [String] = ["MaxInboundConnections", "MaxRequestHeadersKB", "RateLimits"].filter { fields.has($0) }
+        for key in ["max_inbound_connections", "max_request_headers_kb"] where fields.object("Config").has(key) {
+            names.append("Config.\(key)")
+        }
+        if entry.isPermissive { names.append("MutualTLSMode") }
+        if fields.object("PrioritizeByLocality").text("Mode") == "failover" { names.append("PrioritizeByLocality") }
+        self.ignored += names.map { "\($0) of \(place)" }
+    }
+
+    /// `lua` says `Listener`, and the others `ListenerType`.
+    private static func isOutbound(_ arguments: EntryFields) -> Bool {
+        let names: [String] = (arguments.value.fields ?? []).map(\.name)
+        return names.contains { $0.asciiLowercased.hasPrefix("listener") && arguments.text($0) == "outbound" }
+    }
+}
+
+extension ConfigEntry {
+    fileprivate func with(onlyExtension one: HCLValue) -> ConfigEntry {
+        var fields: [HCLField] = (self.content.fields ?? []).filter { $0.name != "EnvoyExtensions" }
+        fields.append(HCLField("EnvoyExtensions", HCLValue(.list([one]))))
+        var entry: ConfigEntry = self
+        entry.content = HCLValue(.object(fields))
+        return entry
+    }
+}
+
+extension Registry {
+    /// On an agent, `ViewTopic.meshPolicy` answers it.
+    public func envoyOnlySettings(_ service: String) -> Answer<EnvoyOnlySettings> {
+        let shared: Answer<Document?> = self.document(ConfigEntry.Kind.proxyDefaults.rawValue, namedExactly: "global")
+        let own: Answer<Document?> = self.document(
+            ConfigEntry.Kind.serviceDefaults.rawValue, namedExactly: ConfigEntry.documentName(service))
+        var settings: EnvoyOnlySettings = .init()
+        for case let document? in [shared.value, own.value] { settings.add(document) }
+        return Answer(value: settings, index: max(shared.index, own.index), watch: shared.watch + own.watch)
+    }
+}
