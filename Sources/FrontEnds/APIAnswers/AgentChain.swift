@@ -33,6 +33,8 @@ public struct AgentChain: Codable, Sendable {
         public var definition: MeshPolicy.Definition { .init(json: self.Definition?.value ?? .null) }
     }
 
+    struct Priority: Codable, Sendable { var Mode: String }
+
     public struct Resolver: Codable, Sendable {
         struct Further: Codable, Sendable { var Targets: [String]? }
 
@@ -41,6 +43,7 @@ public struct AgentChain: Codable, Sendable {
         @WriteOnly var RequestTimeout: String?
         var Target: String
         var Failover: Further?
+        @WriteOnly var PrioritizeByLocality: Priority?
 
         /// The keys of all targets, in the order in which they are used.
         public var targets: [String] { [self.Target] + (self.Failover?.Targets ?? []) }
@@ -66,6 +69,7 @@ public struct AgentChain: Codable, Sendable {
         @WriteOnly var External: Bool?
         public var SNI: String?
         @WriteOnly var Name: String?
+        var PrioritizeByLocality: Priority?
     }
 
     var ServiceName: String
@@ -78,6 +82,8 @@ public struct AgentChain: Codable, Sendable {
     public var StartNode: String
     public var Nodes: JSONMap<Node>
     public var Targets: JSONMap<Target>
+
+    public var prefersNearby: Bool { self.Targets.pairs.contains { $0.value.PrioritizeByLocality?.Mode == "failover" } }
 }
 
 extension AgentChain {
@@ -131,7 +137,8 @@ extension DiscoveryChain {
                 Default: resolver.isDefault.nilIfFalse, ConnectTimeout: GoDuration.format(resolver.connectTimeout),
                 RequestTimeout: resolver.requestTimeout.map { GoDuration.format($0) },
                 Target: self.shownID(resolver.target),
-                Failover: resolver.failover.nilIfEmpty.map { .init(Targets: $0.map(self.shownID)) })
+                Failover: resolver.failover.nilIfEmpty.map { .init(Targets: $0.map(self.shownID)) },
+                PrioritizeByLocality: self.targets[resolver.target]?.priority)
             shown.LoadBalancer = resolver.loadBalancerDefinition?.piece
         }
         return shown
@@ -153,8 +160,12 @@ extension DiscoveryChain {
             Datacenter: target.datacenter, MeshGateway: .init(Mode: target.meshGatewayMode.nilIfEmpty),
             Subset: .init(Filter: target.filter.nilIfEmpty, OnlyPassing: target.takesOnlyPassing.nilIfFalse),
             ConnectTimeout: GoDuration.format(target.connectTimeout), External: target.isExternal.nilIfFalse,
-            SNI: target.serverName, Name: target.name)
+            SNI: target.serverName, Name: target.name, PrioritizeByLocality: target.priority)
     }
+}
+
+extension DiscoveryChain.Target {
+    fileprivate var priority: AgentChain.Priority? { self.localityMode.isEmpty ? nil : .init(Mode: self.localityMode) }
 }
 
 extension Definition {

@@ -1,6 +1,6 @@
 import APIModel
 import DNSCodec
-import JSON
+import MeshPolicy
 import Registry
 import Units
 
@@ -165,14 +165,8 @@ extension ResponderWork {
     /// The instances in the preferred zone, or else those in its region, or else all.
     private func nearest(_ instances: [ServiceHealth]) -> [ServiceHealth] {
         guard self.settings.prefersLocality, let own = self.settings.locality else { return instances }
-        let places: [(instance: ServiceHealth, zone: String)] = instances.compactMap { instance in
-            func text(_ field: StaticString) -> String {
-                JSONScan.scalar(field, in: instance.service.localityJSON).flatMap(JSONScan.text) ?? ""
-            }
-            return text("Region") == own.region ? (instance, text("Zone")) : nil
-        }
-        let zone: [ServiceHealth] = own.zone.isEmpty ? [] : places.filter { $0.zone == own.zone }.map(\.instance)
-        return [zone, places.map(\.instance)].first { !$0.isEmpty } ?? instances
+        return Nearness(region: own.region, zone: own.zone).tiers(of: instances) { $0.service.localityJSON }
+            .first { !$0.isEmpty } ?? []
     }
 
     func prepare(_ instances: [ServiceHealth], isLocation: Bool, timeToLive: UInt32) -> PreparedAnswer {

@@ -3,6 +3,7 @@ import JSON
 import LocalAgent
 import MeshPolicy
 import Protocol
+import Registry
 import Units
 
 extension ProxyRegistration {
@@ -23,6 +24,7 @@ extension ProxyRegistration {
         self.service = row.name
         self.address = row.address
         self.port = Int(row.port)
+        self.nearness = Nearness(locality: ConnectBlock([UInt8](row.connectJson)).locality)
         self.taggedAddresses = row.taggedAddresses.mapValues { .init(address: $0.address, port: Int($0.port)) }
         var block: Block
         do throws(JSONError) {
@@ -110,6 +112,7 @@ extension ProxyRegistration {
     private mutating func read(upstream block: UpstreamBlock) throws(XdsError) {
         var (block, upstream) = (block, Upstream())
         upstream.service = block.take(\.destinationName)
+        upstream.isQuery = block.take(\.destinationType) == "prepared_query"
         upstream.port = block.take(\.destinationPort).asciiLowercased
         upstream.datacenter = block.take(\.datacenter)
         let config = ProxyConfig(block.take(\.config), of: .upstream, at: block.path + "Config.")
@@ -128,9 +131,7 @@ extension ProxyRegistration {
 
     /// Such an upstream must not lead to the service that has the same name here.
     private static func whyUnreachable(_ block: inout UpstreamBlock, _ upstream: Upstream) -> String? {
-        if block.take(\.destinationType) == "prepared_query" {
-            return "prepared queries are not supported as DestinationType. Use a service-resolver instead"
-        }
+        if upstream.isQuery, !upstream.port.isEmpty { return "a prepared query can't have a DestinationPort" }
         if !block.take(\.destinationPeer).isEmpty {
             return "it has a DestinationPeer, but clusters can't be peered"
         }

@@ -12,6 +12,8 @@ public struct ProxyRegistration: Sendable, Equatable {
 
     public struct Upstream: Sendable, Equatable {
         public var service = ""
+        /// True if `service` is the name or id of a prepared query.
+        public var isQuery: Bool = false
         /// One of the service's ports, in lower case. "" means the default port.
         public var port = ""
         /// "" means this datacenter.
@@ -57,6 +59,8 @@ public struct ProxyRegistration: Sendable, Equatable {
     /// "" means all addresses.
     public var address = ""
     public var port = 0
+    /// Nil if neither the proxy nor its agent has a locality.
+    var nearness: Nearness?
     /// Further addresses, at which a gateway may listen.
     public var taggedAddresses: [String: MeshInstance.Place] = [:]
     /// The address where the service itself listens.

@@ -11,7 +11,7 @@ public struct ProxySnapshot: Sendable, Equatable {
     /// The settings of the service behind the proxy, or of the gateway itself.
     public var settings: ServiceSettings
     public var role: Role
-    /// The upstreams in the order of the registration, one for each listening address.
+    /// The upstreams in the order of the registration, one for each listening address. Prepared queries come last.
     public var upstreams: [Upstream]
     /// The connections that the machine redirects to the proxy. Nil if the proxy expects none.
     public var redirected: TransparentConnections?
@@ -71,6 +71,8 @@ public struct ProxySnapshot: Sendable, Equatable {
         public var port = ""
         /// One of several addresses of a service outside of the catalog. The gateway connects to exactly this one. "" means any.
         public var address = ""
+        /// The name or id of the prepared query that chooses the instances. "" for none.
+        public var query: String = ""
 
         public init(
             service: String, identity: ServiceIdentity, protocol: ServiceProtocol, settings: UpstreamSettings,
@@ -87,7 +89,13 @@ public struct ProxySnapshot: Sendable, Equatable {
 
         /// The name of the cluster with the service's own instances.
         public var cluster: String {
-            self.address.isEmpty
+            // The name changes with the query's service. So no cluster gets endpoints whose certificates it refuses.
+            if !self.query.isEmpty {
+                // Dots separate the tags in the names of Envoy's statistics.
+                let label: String = PercentEncoding.of(self.query).map { $0 == "." ? "%2E" : String($0) }.joined()
+                return "query-\(label)~\(MeshName.cluster(self.identity))"
+            }
+            return self.address.isEmpty
                 ? MeshName.cluster(self.identity, port: self.port)
                 : MeshName.cluster(self.identity, address: self.address)
         }
@@ -119,9 +127,11 @@ public struct ProxySnapshot: Sendable, Equatable {
 
     /// The clusters, listeners and routes. Endpoints and secrets are built separately.
     public func resources() throws -> ResourceSet {
-        var set = try self.written()
+        var set = try self.extended(self.written())
         for form in self.plainerForms {
-            for (name, plainer) in try form.written()[.listener] { set[.listener][name]?.addPlainer(plainer) }
+            for (name, plainer) in try form.extended(form.written())[.listener] {
+                set[.listener][name]?.addPlainer(plainer)
+            }
         }
         return set
     }

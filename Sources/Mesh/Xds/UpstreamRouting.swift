@@ -40,6 +40,10 @@ public struct MeshCluster: Sendable, Equatable {
     public var loadBalancer: LoadBalancer?
     /// A cluster has at least one target. The first target with a healthy instance gets all traffic.
     public var targets: [Target]
+    /// The share of all endpoints that may be ejected, if the cluster has failover targets. Nil for the default.
+    var ejectedPercent: UInt32?
+    /// True if a prepared query chooses the endpoints.
+    var isOfQuery: Bool = false
 
     /// Some of the instances of a service.
     public struct Target: Sendable, Hashable {
@@ -54,8 +58,12 @@ public struct MeshCluster: Sendable, Equatable {
         public var port = ""
         /// True for the service's plain instances, to which a terminating gateway connects. False for its endpoints in the mesh.
         public var isOutside = false
-        /// The name under which a terminating gateway knows a failover target. Nil for the first target.
+        /// The name under which a terminating gateway knows the target. Nil if that is the cluster's own server name.
         public var serverName: String?
+        /// The `ExternalSNI`: the server name for endpoints other than terminating gateways.
+        var externalName: String?
+        /// True if the instances that are nearest to the proxy get all traffic.
+        var prefersNearby: Bool = false
 
         public init(_ service: ServiceIdentity, filter: String = "", takesOnlyPassing: Bool = false) {
             self.service = service
@@ -71,6 +79,8 @@ public struct MeshCluster: Sendable, Equatable {
     }
 
     var hasFailover: Bool { self.targets.count > 1 }
+
+    var prefersNearby: Bool { self.targets.contains(where: \.prefersNearby) }
 }
 
 // MARK: - From a chain
@@ -142,11 +152,18 @@ private struct ChainReader {
             let target = try self.target(id)
             // Other datacenters are reached through mesh gateways, which this version does not support.
             guard id == resolver.target || sameName(target.datacenter, self.datacenter) else { continue }
-            targets.append(
-                MeshCluster.Target(
-                    self.identity(target), filter: target.filter, takesOnlyPassing: target.takesOnlyPassing))
-            targets[targets.count - 1].subset = target.subset
-            if id != resolver.target { targets[targets.count - 1].serverName = target.name.asciiLowercased }
+            var made = MeshCluster.Target(
+                self.identity(target), filter: target.filter, takesOnlyPassing: target.takesOnlyPassing)
+            (made.subset, made.prefersNearby) = (target.subset, target.prefersNearby)
+            if id != resolver.target || target.isExternal { made.serverName = target.name.asciiLowercased }
+            if target.isExternal {
+                // Earlier versions have stored any text.
+                if let why = DiscoveryChain.Target.problem(ofServerName: target.serverName) {
+                    throw ChainError("the ExternalSNI of \"\(target.service)\" \(why)")
+                }
+                made.externalName = target.serverName
+            }
+            targets.append(made)
         }
         var settings = self.upstream.settings
         // The caller's own settings take precedence.
@@ -154,7 +171,7 @@ private struct ChainReader {
             settings.connectTimeout = resolver.connectTimeout
         }
         return MeshCluster(
-            name: self.name(first), serverName: first.name.asciiLowercased,
+            name: self.name(first), serverName: first.isExternal ? first.serverName : first.name.asciiLowercased,
             protocol: self.upstream.protocol, settings: settings, loadBalancer: resolver.loadBalancer, targets: targets)
     }
 
@@ -225,7 +242,7 @@ extension ProxySnapshot.Upstream {
         let cluster = MeshCluster(
             name: self.cluster, serverName: self.serverName,
             protocol: self.protocol,
-            settings: self.settings, targets: [target])
+            settings: self.settings, targets: [target], isOfQuery: !self.query.isEmpty)
         var route = UpstreamRouting.Route(legs: [UpstreamRouting.Leg(cluster: cluster.name)])
         route.requestTimeout = self.protocol.requestTimeout(self.requestTimeout)
         route.idleTimeout = self.idleTimeout

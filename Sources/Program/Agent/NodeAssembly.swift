@@ -6,6 +6,7 @@ import ClusterAPI
 import HTTPAPI
 import LocalAgent
 import OperatorRoutes
+import Xds
 
 /// Puts a node together. Nothing runs yet, and no port is open.
 struct NodeAssembly: Sendable {
@@ -47,6 +48,7 @@ struct NodeAssembly: Sendable {
         let http: HTTPAPI = HTTPAPI(
             cluster: role.cluster, routes: routes, settings: settings, callers: callers, audit: audit,
             relay: succession.relay, accounts: node.accounts, logger: node.logger)
+        await proxies.xds.executeQueries { await http.respond(to: $0) }
         let names: DNSListeners = try DNSListeners(node, local: local, access: access, audit: audit)
         let parts: [(any NodePart)?] = [
             audit.map(AuditPart.init),

@@ -14,12 +14,6 @@ extension AgentService {
         if gateways.contains(where: { $0?.isWanted == true }) {
             found.append("MeshGateway has no effect: there are no mesh gateways, and services are called directly")
         }
-        for upstream in self.Proxy?.upstreams ?? [] where upstream.isPreparedQuery {
-            let name = upstream.destinationName
-            found.append(
-                "the upstream \(name) is a prepared query. This version does not support that, so nothing listens for it"
-            )
-        }
         return found
     }
 }

@@ -1,4 +1,4 @@
-# takes: 50 s
+# takes: 65 s
 # needs: envoy 1.36.4
 """Envoy avoids a broken instance whose health checks pass, and keeps a user at one instance."""
 
@@ -42,6 +42,33 @@ def test_one_of_two_instances_is_ejected_but_never_the_last(shop):
     one.node.put("/v1/agent/service/deregister/one", token=one.token)
     eventually(lambda: texts(web), lambda found: set(found) == {"two"})
     assert web.envoy.stat("upstream_cx_none_healthy") == before
+
+
+def test_one_of_two_is_ejected_beside_a_failover_target_but_errors_cause_no_failover(mesh, shop):
+    web, one, two = shop
+    mesh.allow("web", "spare")
+    # These get no calls, so they need no Envoy.
+    spares = [mesh.register("spare", id=id, Connect=UNCHECKED) for id in ("spare-1", "spare-2")]
+    mesh.healthy("spare", len(spares))
+    mesh.write({"Kind": "service-resolver", "Name": "shop", "Failover": {"*": {"Service": "spare"}}})
+    eventually(lambda: '"max_ejection_percent": 25' in web.envoy.config())
+    eventually(lambda: web.envoy.stat("cluster_manager.warming_clusters") == 0)
+    two.workload.respond = lambda _: (500, "two fails")
+    eventually(lambda: texts(web), lambda found: set(found) == {"one"})
+    one.workload.respond = lambda _: (500, "one fails")
+    assert set(texts(web)) == {"one fails"}
+
+
+def test_connections_avoid_a_dead_service_behind_a_living_sidecar(mesh):
+    mesh.allow("web", "shop")
+    _, two = [mesh.service("shop", mesh.cluster.agent(2), id=id, Connect=UNCHECKED) for id in ("one", "two")]
+    web = mesh.service("web", mesh.cluster.agent(1), upstreams=["shop"])
+    eventually(lambda: set(texts(web)), lambda found: found == {"one", "two"})
+    two.workload.stop()
+    eventually(lambda: texts(web, 20), lambda found: set(found) == {"one"})
+    assert two.envoy.stat("local_app.outlier_detection.ejections_enforced_total") > 0
+    two.workload.start()
+    eventually(lambda: two.envoy.stat("local_app.outlier_detection.ejections_active") == 0, seconds=5)
 
 
 def test_sidecars_that_restart_in_turn_lose_no_request(mesh, shop):

@@ -58,11 +58,14 @@ def test_upstreams_that_cannot_work_are_named(mesh):
     elsewhere = {"DestinationName": "far", "Datacenter": "dc9"}
     query = {"DestinationName": "nearest", "DestinationType": "prepared_query"}
     web = mesh.service("web", upstreams=[elsewhere, query])
-    found = eventually(lambda: problems(web.node, "web-sidecar-proxy"), lambda texts: len(texts) == 2)
-    assert "(far): the datacenter dc9 can't be reached" in found[0]
-    assert "(nearest): prepared queries" in found[1]
+    found = eventually(
+        lambda: problems(web.node, "web-sidecar-proxy"),
+        lambda texts: len(texts) == 2 and "(nearest): 404 Query not found" in texts[0],
+    )
+    assert "(far): the datacenter dc9 can't be reached" in found[1]
     mesh.allow("anyone", "web")
-    stays(lambda: warnings(web.node, "an upstream of a proxy can't be used"), lambda lines: len(lines) == 2, seconds=1)
+    stays(lambda: warnings(web.node, "an upstream of a proxy can't be used"), lambda lines: len(lines) == 1, seconds=1)
+    assert len(warnings(web.node, "Query not found")) == 1
 
 
 def test_the_built_in_proxy_names_the_settings_that_it_ignores(mesh):

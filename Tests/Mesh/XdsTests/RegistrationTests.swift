@@ -97,9 +97,10 @@ struct RegistrationTests {
         let snapshot = try self.snapshot(
             proxy, #"{"Kind":"service-defaults","Name":"api","Protocol":"grpc"}"#,
             #"{"Kind":"service-defaults","Name":"old","Protocol":"http"}"#)
-        #expect(snapshot.upstreams.map(\.protocol) == [.grpc, .tcp, .tcp, .tcp])
+        #expect(snapshot.upstreams.map(\.protocol) == [.grpc, .tcp, .tcp, .tcp, .tcp])
+        #expect(snapshot.upstreams.last?.service == "prepared_query:q")
         #expect(snapshot.upstreams.first?.cluster == apiCluster)
-        #expect(snapshot.upstreams.last?.cluster == "far.default.dc2.internal.\(trustDomain)")
+        #expect(snapshot.upstreams.dropLast().last?.cluster == "far.default.dc2.internal.\(trustDomain)")
     }
 
     @Test func rulesAreThoseOfTheServiceBehindTheProxy() throws {

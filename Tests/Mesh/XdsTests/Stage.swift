@@ -232,7 +232,7 @@ final class Stage {
             switch source {
             case .leaf(let service): self.obey(self.core.update(self.credentials.leaf(service), of: service))
             case .catalog, .directory, .overview: self.view(source.text, self.registry)
-            case .tokenKeys: break
+            case .tokenKeys, .query: break
             }
         }
     }
@@ -289,6 +289,7 @@ extension ProxySource {
         case .directory: "directory"
         case .overview: "overview"
         case .tokenKeys: "keys"
+        case .query(let call): "query \(call.name)"
         }
     }
 }

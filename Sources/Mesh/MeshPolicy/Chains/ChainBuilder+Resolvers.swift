@@ -100,7 +100,9 @@ extension ChainBuilder {
             filter: subset.filter, takesOnlyPassing: subset.takesOnlyPassing, name: name,
             serverName: external.isEmpty ? name : external, isExternal: !external.isEmpty,
             meshGatewayMode: external.isEmpty ? self.meshGatewayMode(for: place.service) : "",
-            connectTimeout: self.connectTimeout(entry))
+            connectTimeout: self.connectTimeout(entry),
+            localityMode: entry.localityMode.isEmpty
+                ? self.entries.proxyDefaults()?.localityMode ?? "" : entry.localityMode)
     }
 
     /// A service outside of the mesh is a single place.

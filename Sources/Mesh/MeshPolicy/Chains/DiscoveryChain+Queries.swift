@@ -21,6 +21,14 @@ extension DiscoveryChain {
     }
 }
 
+extension DiscoveryChain.Target {
+    /// Nil if Envoy can send this server name.
+    public static func problem(ofServerName name: String) -> String? {
+        name.utf8.count <= 255 && name.utf8.allSatisfy { (0x21...0x7E).contains($0) }
+            ? nil : "must be a host name of at most 255 characters"
+    }
+}
+
 extension LoadBalancer {
     /// True if the instance depends on the content or the source of a request.
     public var isHashing: Bool {

@@ -94,6 +94,10 @@ public struct DiscoveryChain: Sendable, Equatable {
         /// `local`, `remote`, `none` or "".
         public var meshGatewayMode: String
         public var connectTimeout: Nanoseconds
+        /// The mode of `PrioritizeByLocality`: `failover`, `none` or "".
+        public var localityMode: String
+
+        public var prefersNearby: Bool { self.localityMode == "failover" }
     }
 }
 

@@ -17,7 +17,7 @@ extension ConfigEntry.Kind {
             EntryField.list("Targets", EntryField.text("Service", "ServiceSubset", "Datacenter", "Peer")),
             EntryField.object("Policy", EntryField.text("Mode"), EntryField.texts("Regions"))),
         EntryField.signedDurations("ConnectTimeout", "RequestTimeout").shownAsText,
-        EntryField.object("PrioritizeByLocality", EntryField.text("Mode")).checked(.noLocality),
+        prioritizeByLocality,
         EntryField.object("LoadBalancer", loadBalancerFields),
     ].flatMap { $0 }
 
@@ -114,8 +114,9 @@ extension EntryChecks {
             self.spare(target, subsets, of: service, at: path)
         }
         let policy = fields.object("Policy")
-        if policy.text("Mode") != "sequential" { self.check(.noLocality, "Mode", of: policy, at: path + ".Policy.") }
-        self.check(.noLocality, "Regions", of: policy, at: path + ".Policy.")
+        let oneDatacenter: FieldRule = .notOffered("there is one datacenter")
+        if policy.text("Mode") != "sequential" { self.check(oneDatacenter, "Mode", of: policy, at: path + ".Policy.") }
+        self.check(oneDatacenter, "Regions", of: policy, at: path + ".Policy.")
     }
 
     /// The subsets of other services may be written later.
@@ -199,7 +200,8 @@ extension UnusedSettings {
         let target = fields.object("Redirect").text("Service").asciiLowercased
         if target.isEmpty || target == fields.text("Name").asciiLowercased { return }
         self.note(
-            ["DefaultSubset", "Subsets", "ConnectTimeout", "RequestTimeout", "LoadBalancer"], of: fields,
+            ["DefaultSubset", "Subsets", "ConnectTimeout", "RequestTimeout", "PrioritizeByLocality", "LoadBalancer"],
+            of: fields,
             "after the Redirect, the service-resolver of \(quote(target)) counts")
     }
 }

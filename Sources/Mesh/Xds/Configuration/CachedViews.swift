@@ -48,6 +48,8 @@ public struct CachedViews: Codable, Sendable {
     var overview: CatalogOverview?
     /// The gates by proxy and service. Nil if an older version has saved the state.
     var gates: [String: [String: ConnectionGate]]?
+    /// Nil if an older version has saved the state.
+    var queries: [QueryCall: QueryResult]?
     /// The topics that were too large.
     private(set) var omitted: [String]?
 

@@ -31,7 +31,7 @@ extension ProxyConfigurations {
     func stop() async {
         self.core.stop()
         for task in self.tasks + self.followers.values { task.cancel() }
-        (self.tasks, self.followers) = ([], [:])
+        (self.tasks, self.followers, self.api) = ([], [:], nil)
         self.saving?.cancel()
         await self.saving?.value
         self.saving = nil
@@ -108,6 +108,7 @@ extension ProxyConfigurations {
         if Task.isCancelled { return }
         switch source {
         case .leaf(let service): await self.followLeaf(service)
+        case .query(let call): await self.followQuery(call)
         case .catalog(let name):
             await self.follow(.service(named: name)) { state in await self.pass { $0.update(state, instancesOf: name) }
             }

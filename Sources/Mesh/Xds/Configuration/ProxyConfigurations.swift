@@ -26,6 +26,8 @@ actor ProxyConfigurations {
 
     let world: Surroundings
     var core: ProxyCore
+    /// Executes prepared queries. Nil after `stop`, because the API refers to this actor.
+    var api: LocalAPI?
     private(set) var streams: [UInt64: AdsStream] = [:]
     var followers: [ProxySource: Task<Void, Never>] = [:]
     var tasks: [Task<Void, Never>] = []

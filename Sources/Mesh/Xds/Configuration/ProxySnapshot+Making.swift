@@ -20,8 +20,12 @@ public struct MeshFacts: Sendable, Equatable {
     public var hidden: Set<String> = []
     /// The instances of clusters outside of the mesh, if some of them have a host name as address.
     public var hosts: [String: [MeshInstance]] = [:]
-    /// The server name of the failover target that is reached through a terminating gateway, by cluster.
+    /// The server names that the endpoints need, by cluster: see `Reach.serverName`.
     public var serverNames: [String: String] = [:]
+    /// By cluster: see `MeshCluster.ejectedPercent`.
+    var ejectedPercents: [String: UInt32] = [:]
+    /// The service of each prepared query that has found instances.
+    public var queried: [String: String] = [:]
     /// The keys of issuers of tokens, as key sets. Empty if they could not be loaded.
     public var tokenKeys: [TokenProvider.Keys: String] = [:]
     /// The services that a proxy with redirected connections may call, in lower case.
@@ -59,7 +63,7 @@ extension ProxySnapshot {
             self.init(
                 identity: identity, registration: registration, settings: settings,
                 role: .sidecar(reader.rules(toward: registration.service)),
-                upstreams: registration.upstreams.map { Upstream($0, settings, reader, facts) })
+                upstreams: registration.upstreams.filter { !$0.isQuery }.map { Upstream($0, settings, reader, facts) })
             let redirection = registration.redirection(settings)
             if redirection.isOn { self.redirect(redirection, reader, facts) }
         case .ingressGateway:
@@ -75,7 +79,7 @@ extension ProxySnapshot {
                 upstreams: upstreams)
         case .terminatingGateway:
             let services = registry.terminatingGateway(registration.service).value.map {
-                ExternalService.all(behind: $0, among: facts.services, registry, facts)
+                ExternalService.all(behind: $0, among: facts.services, registry, facts).map { $0.placed(reader) }
             }
             self.init(
                 identity: identity, registration: registration, settings: settings,
@@ -83,6 +87,8 @@ extension ProxySnapshot {
         }
         self.isOnIPv6 = facts.isOnIPv6
         self.route(reader, facts, after: last)
+        self.upstreams += registration.upstreams.filter(\.isQuery).map { Upstream(query: $0, settings, facts) }
+        self.noteMissingLocality()
         self.completeSettings(reader, facts)
         self.issuers = registry.tokenProviders(self.tokenProviders).map { provider in
             var keys = facts.tokenKeys[provider.keys]
@@ -92,6 +98,15 @@ extension ProxySnapshot {
             return TokenIssuer(provider: provider, keys: keys ?? known?.keys ?? "")
         }
         self.noteMissingIssuers(self.tokenProviders)
+    }
+
+    private mutating func noteMissingLocality() {
+        guard self.registration.nearness == nil, self.clusters.contains(where: \.prefersNearby) else { return }
+        self.problems.append(
+            Problem(
+                summary: "a proxy can't obey a setting", service: self.registration.service,
+                reason: "PrioritizeByLocality has no effect: neither the proxy nor its agent has a locality",
+                code: .ignoredSetting))
     }
 
     /// The names of the issuers that the rules need, in lower case.
@@ -110,7 +125,7 @@ extension ProxySnapshot {
             let upstream = self.upstreams[position]
             if facts.hides(upstream.service) { continue }
             do throws(ChainError) {
-                self.upstreams[position].routing = try upstream.routing(reader, facts)?.naming(facts.serverNames)
+                self.upstreams[position].routing = try upstream.routing(reader, facts)?.completed(facts)
             } catch {
                 let problem = Problem(
                     summary: "the routes to a service can't be used: proxies keep the old ones",
@@ -138,6 +153,18 @@ extension ProxySnapshot {
             }
         }
         return upstreams
+    }
+}
+
+extension ExternalService {
+    /// Adds the service's `PrioritizeByLocality`.
+    fileprivate func placed(_ reader: PolicyReader) -> ExternalService {
+        guard let chain = try? reader.chain(of: self.identity.service) else { return self }
+        var service: ExternalService = self
+        service.cluster.targets[0].prefersNearby = chain.targets.values.contains {
+            $0.prefersNearby && sameName($0.service, self.identity.service)
+        }
+        return service
     }
 }
 
@@ -174,6 +201,19 @@ extension ProxySnapshot.Upstream {
         if !upstream.port.isEmpty { self.select(port: upstream.port) }
     }
 
+    /// As in Consul, a prepared query has no discovery chain, and only the registration sets its protocol.
+    fileprivate init(query: ProxyRegistration.Upstream, _ own: ServiceSettings, _ facts: MeshFacts) {
+        var settings: UpstreamSettings = own.upstreamDefaults
+        settings.protocol = nil
+        settings.apply(query.config)
+        // The cluster has no endpoints while the service is unknown.
+        let service: String = facts.queried[query.service] ?? "prepared-query"
+        self.init(
+            service: "prepared_query:\(query.service)", identity: facts.identity(service, in: query.datacenter),
+            protocol: settings.protocol ?? .tcp, settings: settings, bind: query.bind)
+        self.query = query.service
+    }
+
     /// - Parameter port: its name in lower case.
     mutating func select(port: String) {
         self.port = port
@@ -183,11 +223,13 @@ extension ProxySnapshot.Upstream {
 }
 
 extension UpstreamRouting {
-    /// - Parameter serverNames: see `MeshFacts.serverNames`.
-    fileprivate func naming(_ serverNames: [String: String]) -> UpstreamRouting {
+    /// Adds the settings that depend on the instances.
+    fileprivate func completed(_ facts: MeshFacts) -> UpstreamRouting {
         var routing = self
         for (position, cluster) in self.clusters.enumerated() {
-            guard let name = serverNames[cluster.name], cluster.targets.contains(where: { $0.serverName == name })
+            routing.clusters[position].ejectedPercent = facts.ejectedPercents[cluster.name]
+            guard let name = facts.serverNames[cluster.name],
+                cluster.targets.contains(where: { $0.serverName == name || $0.externalName == name })
             else { continue }
             routing.clusters[position].serverName = name
         }
@@ -200,9 +242,10 @@ extension UpstreamRouting {
     {
         var routing = self
         for (position, cluster) in self.clusters.enumerated()
-        where cluster.serverName == service.serverName && !cluster.hasFailover {
+        where (cluster.targets.first?.serverName ?? cluster.serverName) == service.serverName && !cluster.hasFailover {
             routing.clusters[position].name = address.cluster
             routing.clusters[position].serverName = address.serverName
+            routing.clusters[position].targets[0].serverName = nil
             for route in self.routes.indices {
                 for (leg, written) in self.routes[route].legs.enumerated() where written.cluster == cluster.name {
                     routing.routes[route].legs[leg].cluster = address.cluster

@@ -52,7 +52,7 @@ extension ProxyCore {
         }
         self.nameLeaf(snapshot)
         // The targets of a hidden cluster may be incomplete, so it must not replace the one that other proxies share.
-        let open = snapshot.clusters.filter { !snapshot.hiddenClusters.contains($0.name) }
+        let open = snapshot.clusters.filter { !snapshot.hiddenClusters.contains($0.name) && !$0.isOfQuery }
         let clusters = Dictionary(open.map { ($0.name, $0.targets) }) { first, _ in first }
         self.proxies[id]?.clusters = clusters
         for name in proxy.clusters.keys where clusters[name] == nil { self.proxies[id]?.reaches[name] = nil }
@@ -86,14 +86,17 @@ extension ProxyCore {
             self.proxies[id]?.needsOverview = needsOverview
             self.updateNeeds(of: id)
         }
+        self.updateQueries(of: id)
         guard let trustDomain = self.secrets.trustDomain else { return nil }
         var facts = MeshFacts(
             trustDomain: trustDomain, datacenter: self.identity.datacenter, fallback: self.fallback)
         facts.tokenKeys = self.secrets.tokenKeys
         facts.isOnIPv6 = self.isOnIPv6
+        for call in self.proxies[id]?.queries ?? [] { facts.queried[call.name] = self.queryResults[call]?.service }
         for cluster in proxy.clusters.keys {
             guard let reach = self.reach(of: cluster, for: proxy) else { continue }
             facts.serverNames[cluster] = reach.serverName
+            facts.ejectedPercents[cluster] = reach.ejectedPercent
             if !reach.hosts.isEmpty { facts.hosts[cluster] = reach.hosts }
         }
         switch registration.kind {
@@ -119,8 +122,14 @@ extension ProxyCore {
         if proxy.resources == nil, self.awaitsInstances(proxy) { return }
         var resources = parts.all
         for cluster in proxy.clusters.keys {
-            if let endpoints = self.reach(of: cluster, for: proxy)?.endpoints { resources.insert(.endpoint, endpoints) }
+            let place: Nearness? = proxy.registration.nearness
+            let endpoints: EncodedResource? =
+                proxy.visibility.isLimited
+                ? self.proxies[id]?.reaches[cluster]?.endpoints(of: cluster, from: place)
+                : self.catalog.destinations[cluster]?.reach?.endpoints(of: cluster, from: place)
+            if let endpoints { resources.insert(.endpoint, endpoints) }
         }
+        for endpoints in self.queriedEndpoints(of: proxy) { resources.insert(.endpoint, endpoints) }
         for cluster in parts.snapshot.hiddenClusters {
             if let none = try? EncodedResource.endpoints(of: cluster, []) { resources.insert(.endpoint, none) }
         }
@@ -141,8 +150,10 @@ extension ProxyCore {
     /// Host names and server names are a part of a cluster, and they depend on its instances. An Envoy that connects again
     /// must not get a cluster without them.
     private func awaitsInstances(_ proxy: Proxy) -> Bool {
-        proxy.clusters.contains { name, targets in
-            (targets.count > 1 || targets.contains(where: \.isOutside)) && self.catalog.destinations[name]?.reach == nil
+        if proxy.queries.contains(where: { self.queryResults[$0] == nil }) { return true }
+        return proxy.clusters.contains { name, targets in
+            (targets.count > 1 || targets.contains { $0.isOutside || $0.externalName != nil })
+                && self.catalog.destinations[name]?.reach == nil
         }
     }
 

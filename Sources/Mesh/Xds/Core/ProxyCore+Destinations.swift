@@ -28,20 +28,46 @@ struct Reach: Sendable {
     var endpoints: EncodedResource
     /// All instances, if some of them have a host name as address. Only services outside of the mesh may.
     var hosts: [MeshInstance]
-    /// The server name of a failover target, if the terminating gateways among the endpoints lead to that one.
+    /// The server name that some endpoints need: that of the target to which terminating gateways lead, or an `ExternalSNI`.
     var serverName: String?
     /// The first target with an instance.
     var active: Int?
     /// The problems that come from the proxy's token.
     var problems: Set<ProxySnapshot.Problem>
+    var ejectedPercent: UInt32?
+    /// The instances of each target. Empty unless their order depends on the proxy's locality.
+    var groups: [Group] = []
+    /// The endpoints that were encoded from `groups`. The proxies of one zone share them.
+    var ordered: [Nearness: EncodedResource] = [:]
+
+    struct Group: Equatable {
+        var instances: [MeshInstance]
+        var prefersNearby: Bool
+    }
+
+    /// The endpoints for a proxy at this place. All zones of a target come before the next target.
+    mutating func endpoints(of cluster: String, from place: Nearness?) -> EncodedResource {
+        guard let place, !self.groups.isEmpty else { return self.endpoints }
+        if let known = self.ordered[place] { return known }
+        var tiers: [[MeshInstance]] = self.groups.flatMap { group in
+            group.prefersNearby ? place.tiers(of: group.instances) { $0.localityJSON } : [group.instances]
+        }
+        // Envoy refuses more priorities.
+        if tiers.count > 128 { tiers = Array(tiers.filter { !$0.isEmpty }.prefix(128)) }
+        // The same instances were encoded before, so this does not fail.
+        self.ordered[place] = try? EncodedResource.endpoints(of: cluster, inOrder: tiers)
+        return self.ordered[place] ?? self.endpoints
+    }
 
     /// True if the cluster itself changes.
     func hasOtherSettings(than other: Self?) -> Bool {
         self.hosts != other?.hosts ?? [] || self.serverName != other?.serverName
+            || self.ejectedPercent != other?.ejectedPercent
     }
 
     func hasOtherEndpoints(than other: Self?) -> Bool {
         self.endpoints.version != other?.endpoints.version || self.endpoints.isEmptyList != other?.endpoints.isEmptyList
+            || self.groups != other?.groups ?? []
     }
 }
 
@@ -141,6 +167,7 @@ extension ProxyCore {
         }
         guard reach.hasOtherEndpoints(than: before) else { return }
         self.report(reach.active, of: cluster)
+        guard reach.groups.isEmpty else { return self.work.unassembled.formUnion(users) }
         self.replace(.endpoint, reach.endpoints, in: users) {
             !$0.visibility.isLimited && $0.resources?[.cluster][cluster] != nil
         }
@@ -161,12 +188,18 @@ extension ProxyCore {
         let problems = visibility.removeHidden(from: &instances, of: destination.targets)
         var groups = self.endpoints(of: destination, named: cluster, visibility, among: instances)
         // A cluster has one server name, and a gateway takes it for the service that is meant. Sidecars ignore it. So gateways
-        // count only for the first target that has some.
-        let leading = groups.firstIndex { !$0.gateways.isEmpty }
+        // count only for the first target that needs a name.
+        let leading: Int? = groups.indices.first {
+            !groups[$0].gateways.isEmpty || !groups[$0].own.isEmpty && destination.targets[$0].externalName != nil
+        }
         for position in groups.indices where position != leading { groups[position].gateways = [] }
         let lists = groups.map { $0.own + $0.gateways }
         let hosts = lists.first { $0.contains(where: \.hasName) } ?? []
-        let serverName = if let leading { destination.targets[leading].serverName } else { last?.serverName }
+        var serverName: String? = last?.serverName
+        if let leading {
+            let target: MeshCluster.Target = destination.targets[leading]
+            serverName = groups[leading].gateways.isEmpty ? target.externalName : target.serverName
+        }
         // The addresses of a `Destination` are a part of the gateway's cluster.
         let isWritten = destination.targets.contains {
             $0.isOutside && self.policy.withDestination.contains($0.service.service)
@@ -175,9 +208,16 @@ extension ProxyCore {
             var endpoints = try EncodedResource.endpoints(of: cluster, inOrder: lists.map { $0.filter { !$0.hasName } })
             if isWritten || !hosts.isEmpty { endpoints.isEmptyList = false }
             self.clear(.endpoints(cluster))
-            return Reach(
+            var reach = Reach(
                 endpoints: endpoints, hosts: hosts, serverName: serverName,
-                active: isWritten ? 0 : lists.firstIndex { !$0.isEmpty }, problems: problems)
+                active: isWritten ? 0 : lists.firstIndex { !$0.isEmpty }, problems: problems,
+                ejectedPercent: ProxyDefaults.ejectedPercent(among: lists, after: last?.ejectedPercent))
+            if !isWritten, hosts.isEmpty, destination.targets.contains(where: \.prefersNearby) {
+                reach.groups = zip(lists, destination.targets).map {
+                    .init(instances: $0, prefersNearby: $1.prefersNearby)
+                }
+            }
+            return reach
         } catch {
             self.raise(
                 .endpoints(cluster),

@@ -32,6 +32,7 @@ extension ProxyCore {
         case entry(ConfigEntry.Kind)
         case certificate(CertificateReference)
         case tokenKeys(TokenProvider.Keys)
+        case query(QueryCall)
         /// The filters or the endpoints of a cluster.
         case filter(String)
         case filterBudget(String)
@@ -81,6 +82,7 @@ extension ProxyCore {
         case .callable(let service): proxy.registration.service == service && proxy.snapshot?.redirected != nil
         case .leaf(let service): self.needs.users(of: .source(.leaf(service))).contains(id)
         case .roots, .policy, .entry: true
+        case .query(let call): proxy.queries.contains(call)
         case .certificate(let reference): self.needs.users(of: .certificate(reference)).contains(id)
         case .tokenKeys(let source): self.needs.users(of: .source(.tokenKeys(source))).contains(id)
         case .filter(let cluster), .filterBudget(let cluster), .endpoints(let cluster): proxy.clusters[cluster] != nil
@@ -109,6 +111,9 @@ extension ProxyCore {
         if self.secrets.trustDomain == nil {
             reasons.append(
                 "the agent does not get the root certificates: \(self.problems.rootsError?.description ?? "no answer")")
+        }
+        if proxy.queries.contains(where: { self.queryResults[$0] == nil }) {
+            reasons.append("no server has executed its prepared queries yet")
         }
         let registration = proxy.registration
         if let registry = self.policy.registry {

@@ -63,6 +63,8 @@ extension ProxyCore {
             self.isSettling || !self.secrets.unclaimedKeys.contains($0.key)
         }
         views.gates = self.gates.all.filter { self.isSettling || self.isRegistered($0.key) }
+        // Proxies may not have connected again yet.
+        views.queries = self.queryResults.merging(self.isSettling ? self.saved.queries ?? [:] : [:]) { new, _ in new }
         views.overview = self.catalog.overview ?? (self.isSettling ? self.saved.overview : nil)
         // Some proxies may not have connected again since the start.
         if self.isSettling { views.keepOthers(from: self.saved) }

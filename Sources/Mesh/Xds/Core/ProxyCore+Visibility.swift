@@ -24,7 +24,8 @@ struct CatalogVisibility: Sendable {
         var facts = facts
         facts.hidden = Set(whole.upstreams.map(\.service.asciiLowercased).filter { !self.shows(service: $0) })
         var snapshot = facts.hidden.isEmpty ? whole : make(facts)
-        for cluster in snapshot.clusters {
+        // A server has applied the rights to the result of a query, which may have a token of its own.
+        for cluster in snapshot.clusters where !cluster.isOfQuery {
             guard let service = cluster.targets.first?.service.service, !self.shows(service: service) else { continue }
             snapshot.hiddenClusters.insert(cluster.name)
             snapshot.problems.append(Self.problem(hiding: service))
@@ -63,6 +64,7 @@ extension ProxyCore {
     mutating func setCaller(_ caller: Caller?, of stream: UInt64, at id: String) {
         // A terminating gateway has only the services that it may represent. It gets their keys, and so their instances, too.
         guard let proxy = self.proxies[id], proxy.registration.kind != .terminatingGateway else { return }
+        self.setAccessor(caller?.accessor, of: stream, at: id)
         let (before, limited) = (proxy.visibility.callers[stream], caller.flatMap { $0.seesCatalog ? nil : $0 })
         if before === limited { return }
         self.proxies[id]?.visibility.callers[stream] = limited

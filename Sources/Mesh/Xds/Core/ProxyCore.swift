@@ -22,6 +22,7 @@ public struct ProxyCore: Sendable {
     var policy = KnownPolicy()
     var catalog = Catalog()
     var secrets = Secrets()
+    var queryResults: [QueryCall: QueryResult] = [:]
     var gates: GateHistory
     var problems = Problems()
     /// The saved state, from before the start or from the last save.
@@ -78,12 +79,16 @@ public struct ProxyCore: Sendable {
         /// The reasons for which the proxy waited at the last look. True if the log has one.
         var waits: [Problem: Bool] = [:]
         var lookups = HostLookups()
+        /// The public name of each stream's token.
+        var accessors: [UInt64: String] = [:]
+        var queries: [QueryCall] = []
 
         var needs: [Need] {
             var sources: [ProxySource] = [.leaf(self.registration.service), .directory]
             if self.needsOverview { sources.append(.overview) }
             sources += (self.snapshot?.represented ?? []).sorted().map(ProxySource.leaf)
             sources += (self.snapshot?.followedKeys ?? []).map(ProxySource.tokenKeys)
+            sources += self.queries.map(ProxySource.query)
             var needs: [Need] = sources.map(Need.source) + self.clusters.keys.sorted().map(Need.cluster)
             needs += (self.snapshot?.gatewayCertificates ?? []).map(Need.certificate)
             return needs + (self.visibility.isLimited ? [.ownEndpoints] : [])
@@ -155,6 +160,9 @@ public struct ProxyCore: Sendable {
         case .catalog(let name):
             (self.catalog.services[name], self.problems.views[.service(named: name)]) = (nil, nil)
             self.clear(.instances(name))
+        case .query(let call):
+            self.queryResults[call] = nil
+            self.clear(.query(call))
         case .directory: (self.catalog.directory, self.problems.views[.meshNames]) = (nil, nil)
         case .overview: (self.catalog.overview, self.problems.views[.services]) = (nil, nil)
         case .tokenKeys(let keys):

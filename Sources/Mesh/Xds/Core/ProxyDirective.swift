@@ -38,4 +38,6 @@ public enum ProxySource: Hashable, Sendable {
     case overview
     /// The keys of an issuer of tokens.
     case tokenKeys(TokenProvider.Keys)
+    /// The result of a prepared query.
+    case query(QueryCall)
 }

@@ -22,7 +22,21 @@ extension ProxySnapshot.Upstream {
 }
 
 extension UpstreamRouting {
-    var clustersWithFailover: Set<String> { Set(self.clusters.filter(\.hasFailover).map(\.name)) }
+    /// The clusters that fail over to other targets or zones.
+    var clustersWithFailover: Set<String> {
+        Set(self.clusters.filter { $0.hasFailover || $0.prefersNearby }.map(\.name))
+    }
+}
+
+extension EnvoyRouteConfiguration {
+    /// Lets the retries of all routes reach other zones.
+    mutating func retryInOtherZones() throws {
+        for host in self.virtualHosts.indices {
+            for route in self.virtualHosts[host].routes.indices {
+                try self.virtualHosts[host].routes[route].route.retryPolicy.leaveTarget()
+            }
+        }
+    }
 }
 
 extension UpstreamRouting.Route {

@@ -62,17 +62,20 @@ extension ProxySnapshot {
 extension EnvoyCluster {
     fileprivate mutating func detectOutliers(_ settings: MeshCluster) {
         self.outlierDetection = EnvoyOutlierDetection(settings.settings.passiveHealthCheck)
-        if settings.settings.passiveHealthCheck == nil, !settings.hasFailover {
-            self.outlierDetection.tolerateRestarts()
-        }
-        if !self.outlierDetection.hasMaxEjectionPercent {
-            self.outlierDetection.maxEjectionPercent = Google_Protobuf_UInt32Value(
-                settings.hasFailover ? ProxyDefaults.ejectedPercentWithFailover : ProxyDefaults.ejectedPercent)
-        }
         // Only ejected instances may be left after the others have gone. Envoy's panic mode then uses them again. Envoy never
-        // gets instances that fail their health checks. A limit of 100% asks for failing fast instead.
+        // gets instances that fail their health checks. A written limit of 100% asks for failing fast instead.
         self.commonLbConfig.healthyPanicThreshold.value =
             self.outlierDetection.maxEjectionPercent.value < 100 ? ProxyDefaults.panicPercent : 0
+        // The attempts of a connection leave a zone only when all its instances are ejected.
+        let ejectsZones: Bool = settings.prefersNearby && !settings.protocol.isHTTP
+        if settings.settings.passiveHealthCheck == nil, !ejectsZones { self.outlierDetection.tolerateRestarts() }
+        if self.outlierDetection.hasMaxEjectionPercent { return }
+        self.outlierDetection.maxEjectionPercent.value =
+            if settings.hasFailover {
+                settings.ejectedPercent ?? ProxyDefaults.ejectedPercentWithFailover
+            } else {
+                ejectsZones ? 100 : ProxyDefaults.ejectedPercent
+            }
     }
 
     /// Envoy refuses rings of more than 8 million places, and comparing fewer than two instances.

@@ -12,6 +12,7 @@ public struct MeshInstance: Sendable, Hashable {
     public var port: Int
     /// The weight is at least 1.
     public var weight: UInt32
+    var localityJSON: [UInt8] = []
 
     public init(address: String, port: Int, weight: UInt32) {
         self.address = address
@@ -32,6 +33,7 @@ public struct MeshInstance: Sendable, Hashable {
         self.weight = health.callWeight()
         self.address = service.address.isEmpty ? health.node.address : service.address
         self.port = Int(service.port)
+        self.localityJSON = service.localityJSON
         guard self.weight > 0, (1...65_535).contains(self.port), !self.address.isEmpty else { return nil }
     }
 

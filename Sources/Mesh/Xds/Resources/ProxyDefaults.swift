@@ -37,12 +37,24 @@ enum ProxyDefaults {
     static let attemptsPerTarget: Int32 = 2
     /// Failing instances are ejected up to this share of all: one of two, and never the only one.
     static let ejectedPercent: UInt32 = 50
-    /// Envoy's share includes the failover targets. With half of all, errors that every instance returns would lead to failover.
+    /// The first share of a cluster with failover targets. See `ejectedPercent(among:after:)`.
     static let ejectedPercentWithFailover: UInt32 = 10
     /// Envoy ignores ejections while less than this share of the instances is left. It uses whole percents.
     static let panicPercent: Double = 1
     /// Before a request is repeated because of its response. Each further pause is longer.
     static let pause = (first: Nanoseconds.milliseconds(25), longest: Nanoseconds.milliseconds(250))
+
+    /// Envoy's share includes the failover targets. With half of all, errors that every instance returns would lead to failover.
+    /// This share ejects from one to half of the instances that get the traffic: 34% for two of three. The last share stays while
+    /// it does so, because a changed cluster forgets its ejections.
+    static func ejectedPercent(among targets: [[MeshInstance]], after last: UInt32?) -> UInt32? {
+        guard targets.count > 1 else { return nil }
+        guard let active = targets.first(where: { !$0.isEmpty }) else { return last }
+        let half: Int = Set(active.map(\.place)).count / 2
+        let all: Int = Set(targets.joined().map(\.place)).count
+        let ejected: Int = all * Int(last ?? self.ejectedPercentWithFailover) / 100
+        return (min(1, half)...half).contains(ejected) ? last : UInt32((100 * half + all - 1) / all)
+    }
 }
 
 extension EnvoyCircuitBreakers {

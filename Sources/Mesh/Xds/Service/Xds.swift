@@ -83,6 +83,9 @@ public final class Xds: Sendable {
             self.service.methods.merging(metrics.methods) { first, _ in first }, settings: settings, logger: logger)
     }
 
+    /// Call this before `start`. The API can't be an argument of `init`, because its routes show the proxies.
+    public func executeQueries(with api: @escaping LocalAPI) async { await self.configurations.use(api) }
+
     /// Starts to follow the state that proxies need. Call this before `listen`.
     public func start() async { await self.configurations.start() }
 

@@ -85,7 +85,7 @@ struct ChainEntryTests {
             (#""Failover":{"*":{"Targets":[{"Peer":"east"}]}}"#, #"Bad Failover["*"].Targets[0].Peer: not offered"#),
             (#""ConnectTimeout":"-1s""#, "Bad ConnectTimeout '-1s', must be >= 0"),
             (#""RequestTimeout":-5"#, "Bad RequestTimeout '-5ns', must be >= 0"),
-            (#""PrioritizeByLocality":{"Mode":"failover"}"#, "PrioritizeByLocality: not offered"),
+            (#""PrioritizeByLocality":{"Mode":"near"}"#, "PrioritizeByLocality.Mode"),
         ])
     func aResolverThatLeadsNowhereIsRefused(_ fields: String, _ text: String) {
         let refusal = self.refusal("resolver", fields)

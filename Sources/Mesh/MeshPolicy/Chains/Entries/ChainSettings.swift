@@ -8,6 +8,7 @@ struct ChainSettings: Sendable {
     var meshGatewayMode: String
     /// The server name of a service outside of the mesh.
     var externalServerName: String
+    var localityMode: String = ""
 
     init(serviceDefaults fields: EntryFields) {
         self.protocolText = fields.text("Protocol").asciiLowercased
@@ -21,5 +22,6 @@ struct ChainSettings: Sendable {
         self.protocolText = fields.proxyConfig.values["protocol"]?.text ?? written
         self.meshGatewayMode = fields.object("MeshGateway").text("Mode")
         self.externalServerName = ""
+        self.localityMode = fields.object("PrioritizeByLocality").text("Mode")
     }
 }

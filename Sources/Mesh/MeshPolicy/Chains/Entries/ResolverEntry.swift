@@ -25,6 +25,8 @@ struct ResolverEntry: Sendable {
     /// Nil means the default, and zero means no timeout.
     var requestTimeout: Nanoseconds?
     var loadBalancer: (value: LoadBalancer, definition: Definition)?
+    /// Empty if the `proxy-defaults` decide.
+    var localityMode: String = ""
 
     /// A service without an entry has this one.
     init() {}
@@ -38,6 +40,7 @@ struct ResolverEntry: Sendable {
         for (name, section) in fields.entries("Failover") { self.failover[name] = Self.overrides(section) }
         self.connectTimeout = fields.duration("ConnectTimeout")
         self.requestTimeout = fields.duration("RequestTimeout")
+        self.localityMode = fields.object("PrioritizeByLocality").text("Mode")
         if let definition = fields.value["LoadBalancer"] {
             let shown = definition.withDurationsAsNumbers(.object(ConfigEntry.Kind.loadBalancerFields))
             self.loadBalancer = (LoadBalancer(EntryFields(definition)), Definition(shown))
@@ -47,6 +50,7 @@ struct ResolverEntry: Sendable {
     var isDefault: Bool {
         self.subsets.isEmpty && self.defaultSubset.isEmpty && self.redirect == nil && self.failover.isEmpty
             && self.connectTimeout == nil && self.requestTimeout == nil && self.loadBalancer == nil
+            && self.localityMode.isEmpty
     }
 
     private static func overrides(_ section: EntryFields) -> [TargetOverride] {

@@ -1,0 +1,97 @@
+import ClusterAPI
+import FoundationEssentials
+import JSON
+import Protocol
+import Registry
+import Units
+
+/// Answers a request to this agent's HTTP API.
+public typealias LocalAPI = @Sendable (PeerHTTPRequest) async -> PeerHTTPResponse
+
+extension ProxyConfigurations {
+    /// The pauses between two executions of a query. An agent sees changes of the service's proxies, but not those of the query.
+    private static let queryPause: (shortest: Duration, further: Nanoseconds) = (
+        .milliseconds(250), .milliseconds(2750)
+    )
+
+    func use(_ api: @escaping LocalAPI) { self.api = api }
+
+    func followQuery(_ call: QueryCall) async {
+        while !Task.isCancelled {
+            let topic: ViewTopic? = self.core.queryResults[call]?.service.map { .meshService(named: $0) }
+            var seen: LogIndex?
+            if let topic { seen = try? await self.follower(topic).state().appliedIndex }
+            let began: ContinuousClock.Instant = .now
+            let answer: QueryAnswer = await self.execute(call)
+            self.pass { $0.update(answer, of: call) }
+            // A large result or a busy server gets longer pauses.
+            let took: Duration = .now - began
+            try? await Task.sleep(for: min(max(Self.queryPause.shortest, took * 10), .seconds(5)))
+            if let topic, let seen,
+                (try? await self.world.cluster.waitForChange(of: topic, after: seen, timeout: Self.queryPause.further))
+                    != nil
+            {
+                continue
+            }
+            if topic == nil, self.core.queryResults[call]?.service != nil { continue }
+            try? await Task.sleep(for: .nanoseconds(Self.queryPause.further.rawValue))
+        }
+    }
+
+    /// All streams of a proxy get the same resources, so the result has the instances that all their tokens get.
+    private func execute(_ call: QueryCall) async -> QueryAnswer {
+        guard let api = self.api else { return QueryAnswer(problem: "the agent's API is not running") }
+        var common = QueryAnswer()
+        for token in Set(self.core.streams(of: call).compactMap { self.streams[$0]?.token }) {
+            var (request, header) = (PeerHTTPRequest(), PeerHeader())
+            request.method = "GET"
+            request.target = "/v1/query/\(PercentEncoding.of(call.name))/execute?connect=true"
+            (header.name, header.value) = ("X-Consul-Token", token)
+            if !token.isEmpty { request.headers = [header] }
+            let answer = QueryAnswer(await api(request))
+            guard var result = answer.result else { return answer }
+            if let other = common.result { result.instances.formIntersection(other.instances) }
+            common = QueryAnswer(result: result, problem: common.problem ?? answer.problem)
+        }
+        return common
+    }
+}
+
+extension QueryAnswer {
+    fileprivate init(_ response: PeerHTTPResponse) {
+        self.init()
+        guard response.status == 200, let body = try? JSONValue.parse([UInt8](response.body)).fields else {
+            if response.status == 403 || response.status == 404 { self.result = QueryResult() }
+            self.problem = "\(response.status) \(String(decoding: response.body.prefix(256), as: UTF8.self))"
+            return
+        }
+        let all: [QueryResult.Instance] = (body["Nodes"]?.elements ?? []).compactMap { .init($0.fields) }
+        let usable: [QueryResult.Instance] = all.filter { IPAddress($0.place.address) != nil }
+        self.result = QueryResult(service: body["Service"]?.text?.asciiLowercased, instances: Set(usable))
+        if response.headers.contains(where: { sameName($0.name, "X-Consul-Results-Filtered-By-ACLs") }) {
+            self.problem =
+                "the token of the query, or else of the proxy, lacks permission 'service:read' or 'node:read' on them"
+        } else if usable.count < all.count {
+            self.problem = "some have a host name as address. Register them with an IP address"
+        }
+    }
+}
+
+extension QueryResult.Instance {
+    /// Nil if the instance gets no calls.
+    fileprivate init?(_ row: [String: JSONValue]) {
+        let node: [String: JSONValue] = row["Node"]?.fields ?? [:]
+        let service: [String: JSONValue] = row["Service"]?.fields ?? [:]
+        // A critical check is one that the query ignores.
+        let warns: Bool = (row["Checks"]?.elements ?? []).contains {
+            $0.fields["Status"]?.text == CheckStatus.warning.rawValue
+        }
+        let weight: Int = service["Weights"]?.fields[warns ? "Warning" : "Passing"]?.count ?? 1
+        guard weight > 0, let port = service["Port"]?.count, (1...65_535).contains(port) else { return nil }
+        let own: String = service["Address"]?.text ?? ""
+        let address: String = own.isEmpty ? node["Address"]?.text ?? "" : own
+        self.init(
+            node: node["Node"]?.text ?? "", id: service["ID"]?.text ?? "", place: .init(address: address, port: port),
+            weight: UInt32(clamping: weight))
+    }
+}
