@@ -36,7 +36,11 @@ public struct ServiceSettings: Sendable, Equatable {
     public var destination: ExternalDestination?
     public var accessLogs = AccessLogs()
     public var redirection = Redirection()
+    /// True if `MutualTLSMode` is `permissive`: callers without a certificate may connect to the service's own port.
+    public var isPermissive: Bool = false
     public var rateLimits = RateLimits()
+    /// Those of the `proxy-defaults` come first.
+    public var extensions: [EnvoyExtension] = []
     /// Nil if no collector of OpenTelemetry is named by its address.
     public var tracing: Tracing?
     public var tracingTexts = TracingTexts()
@@ -74,9 +78,11 @@ public struct ServiceSettings: Sendable, Equatable {
         self.tracing = Tracing(config)
         self.tracingTexts.apply(written.values)
         self.proxyConfig = written.values
+        self.extensions = EnvoyExtension.all(in: fields, isShared: true)
         self.expose = ExposedPaths(fields.object("Expose"))
         self.redirection.apply(fields)
         self.accessLogs = AccessLogs(fields.object("AccessLogs"))
+        self.isPermissive = fields.text("MutualTLSMode") == "permissive"
     }
 
     private mutating func apply(serviceDefaults fields: EntryFields) {
@@ -90,7 +96,9 @@ public struct ServiceSettings: Sendable, Equatable {
         }
         if !fields.object("Expose").isEmpty { self.expose = ExposedPaths(fields.object("Expose")) }
         self.redirection.apply(fields)
+        if fields.has("MutualTLSMode") { self.isPermissive = fields.text("MutualTLSMode") == "permissive" }
         self.rateLimits = RateLimits(fields.object("RateLimits").object("InstanceLevel"))
+        self.extensions += EnvoyExtension.all(in: fields)
         let outside = fields.object("Destination")
         if let port = outside.integer("Port") {
             self.destination = ExternalDestination(addresses: outside.texts("Addresses"), port: port)

@@ -20,7 +20,7 @@ extension ConfigEntry.Kind {
         EntryField.integers("MaxRequestHeadersKB").checked(.range(0...ServiceSettings.largestRequestHeadersKB)),
         EntryField.text("BalanceInboundConnections").checked(.oneOf(["exact_balance"])),
         rateLimits.ignored(by: .allGateways),
-        extensions,
+        EnvoyExtension.fields,
     ].flatMap { $0 }
 
     static let proxyDefaultsFields: [EntryField] = [
@@ -30,11 +30,14 @@ extension ConfigEntry.Kind {
             "AccessLogs", EntryField.flags("Enabled", "DisableListenerLogs"),
             EntryField.text("Type").checked(.oneOf(["stdout", "stderr", "file"])), EntryField.text("Path"),
             EntryField.text("JSONFormat").checked(.jsonObject, .format), EntryField.text("TextFormat").checked(.format)),
-        extensions,
+        EnvoyExtension.fields,
         EntryField.object("FailoverPolicy", EntryField.text("Mode"), EntryField.texts("Regions"))
             .checked(.notOffered("there is one datacenter")),
-        EntryField.object("PrioritizeByLocality", EntryField.text("Mode")).checked(.noLocality),
+        prioritizeByLocality,
     ].flatMap { $0 }
+
+    static let prioritizeByLocality: [EntryField] = EntryField.object(
+        "PrioritizeByLocality", EntryField.text("Mode").checked(.oneOf(["none", "failover"])))
 
     private static let mode = EntryField.text("Mode").checked(.oneOf(["direct", "transparent"]))
 
@@ -42,9 +45,7 @@ extension ConfigEntry.Kind {
         "TransparentProxy", EntryField.integers("OutboundListenerPort").checked(.optionalPort),
         EntryField.flags("DialedDirectly").keptZero)
 
-    private static let mutualTLSMode = EntryField.text("MutualTLSMode").checked(
-        .oneOf(["strict", "permissive"]),
-        .text { $0 == "permissive" ? "not offered: mutual TLS is always demanded" : nil })
+    private static let mutualTLSMode = EntryField.text("MutualTLSMode").checked(.oneOf(["strict", "permissive"]))
 
     private static let meshGateway = EntryField.object(
         "MeshGateway", EntryField.text("Mode").checked(.oneOf(["none", "local", "remote"])))
@@ -56,11 +57,6 @@ extension ConfigEntry.Kind {
             EntryField.text("Path").always.checked(.absolutePath),
             EntryField.integers("LocalPathPort").always.checked(.port),
             EntryField.text("Protocol").checked(.oneOf(["http", "http2"])), EntryField.flags("ParsedFromCheck").always))
-
-    private static let extensions = EntryField.list(
-        "EnvoyExtensions", EntryField.text("Name").always, EntryField.flags("Required"),
-        EntryField.settings("Arguments"), EntryField.text("ConsulVersion", "EnvoyVersion")
-    ).checked(.notOffered("proxies get no extensions yet"))
 
     /// An ingress gateway has its own limits and health checks for each service.
     private static let upstream: [EntryField] = [
@@ -110,6 +106,7 @@ extension FieldRule {
 extension EntryChecks {
     mutating func serviceDefaults(_ fields: EntryFields) {
         self.exposedPaths(fields)
+        self.extensions(fields)
         for (place, route) in fields.object("RateLimits").object("InstanceLevel").list("Routes").enumerated() {
             self.demand(
                 ["PathExact", "PathPrefix", "PathRegex"].count { route.has($0) } == 1,
@@ -134,6 +131,7 @@ extension EntryChecks {
             ["", "localhost"].contains(address) || IPAddress(address) != nil, "Config.bind_address",
             "must be an IP address, not \(quote(address))")
         self.exposedPaths(fields)
+        self.extensions(fields)
         let logs = fields.object("AccessLogs")
         self.demand(
             (logs.text("Type") == "file") == logs.has("Path"), "AccessLogs.Path", "is required for Type 'file' alone")
@@ -187,7 +185,6 @@ extension UnusedSettings {
                 overrides[(place + 1)...].contains { $0.text("Name").asciiLowercased == name }, path,
                 "a later one has the same Name")
         }
-        self.note(["ExternalSNI"], of: fields, "services outside of the mesh need a terminating gateway")
         if fields.text("Protocol") == ServiceProtocol.tcp.rawValue {
             self.note(["LocalRequestTimeoutMs"], of: fields, "proxies read no requests if the protocol is tcp")
         }
@@ -199,6 +196,7 @@ extension UnusedSettings {
     }
 
     private mutating func shared(_ fields: EntryFields) {
+        self.extensions(fields)
         self.meshGateway(fields, at: "")
         self.note(["Checks"], of: fields.object("Expose"), at: "Expose.", "agents check services directly")
     }

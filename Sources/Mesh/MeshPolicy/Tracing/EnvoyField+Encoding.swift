@@ -6,7 +6,7 @@ enum EnvoyEncoding {
         shape.flatMap { field -> [UInt8] in fields[field.name].map { Self.field(field.number, $0, field.shape) } ?? [] }
     }
 
-    private static func field(_ number: UInt64, _ value: JSONValue, _ shape: EnvoyField.Shape) -> [UInt8] {
+    static func field(_ number: UInt64, _ value: JSONValue, _ shape: EnvoyField.Shape) -> [UInt8] {
         switch shape {
         case .text: return Self.bytes(number, Array((value.text ?? "").utf8))
         case .flag: return Self.varint(number << 3) + [value == .bool(true) ? 1 : 0]
@@ -30,7 +30,7 @@ enum EnvoyEncoding {
     }
 
     /// `google.protobuf.Struct`.
-    private static func object(_ object: JSONValue) -> [UInt8] {
+    static func object(_ object: JSONValue) -> [UInt8] {
         object.fields.sorted { $0.key < $1.key }.flatMap { name, value -> [UInt8] in
             Self.bytes(1, Self.bytes(1, Array(name.utf8)) + Self.bytes(2, Self.value(value)))
         }
@@ -53,7 +53,7 @@ enum EnvoyEncoding {
         return Self.varint(number << 3 | 1) + bytes
     }
 
-    private static func bytes(_ number: UInt64, _ content: [UInt8]) -> [UInt8] {
+    static func bytes(_ number: UInt64, _ content: [UInt8]) -> [UInt8] {
         Self.varint(number << 3 | 2) + Self.varint(UInt64(content.count)) + content
     }
 

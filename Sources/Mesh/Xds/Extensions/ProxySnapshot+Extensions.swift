@@ -1,0 +1,137 @@
+import EnvoyProtocol
+import FoundationEssentials
+import LocalAgent
+import MeshPolicy
+import SwiftProtobuf
+import Units
+
+// Envoy extensions are a pass over the finished resources. Envoy may refuse whatever they add, and new intentions must arrive even
+// then. So filters are resources of their own, and a resource with a log or an override has a plainer form without them.
+
+extension ProxySnapshot {
+    var hasExtensions: Bool { !self.extensions.isEmpty }
+
+    private var extensions: [EnvoyExtension] {
+        self.settings.extensions.filter { $0.proxyType == self.registration.kind.rawValue }
+    }
+
+    func extended(_ written: ResourceSet) throws -> ResourceSet {
+        guard self.hasExtensions else { return written }
+        var set: ResourceSet = written
+        let all: [AppliedExtension] = self.extensions.map { AppliedExtension($0, at: self) }
+        for one in all { if let cluster = try one.ownCluster { set.insert(.cluster, cluster) } }
+        for (name, resource) in written[.listener] {
+            guard let isInbound = self.isInbound(.listener, name) else { continue }
+            // A gateway's listeners are both: calls arrive there, and leave for upstreams.
+            let own: [AppliedExtension] = all.filter {
+                $0.source.isInbound == isInbound || self.registration.kind != .sidecar
+            }
+            var listener: EnvoyListener = try EnvoyListener(serializedBytes: resource.message.resource.value)
+            let clusters: [String] = resource.clusters + own.compactMap(\.cluster)
+            try listener.changeChains { try $0.addFilters(own, &set) }
+            let plain: EncodedResource = try EncodedResource(name, listener, clusters: clusters)
+            try listener.changeChains { try $0.addLogs(own) }
+            var logging: EncodedResource = try EncodedResource(name, listener, clusters: clusters)
+            logging.addPlainer(plain)
+            set.insert(.listener, logging)
+        }
+        let types: [ResourceType: PropertyPatch.Resource] = [.cluster: .cluster, .listener: .listener, .route: .route]
+        for (type, kind) in types {
+            let patches: [PropertyPatch] = self.extensions.flatMap(\.patches).filter { $0.resource == kind }
+            for (name, resource) in set[type] where !patches.isEmpty {
+                let isInbound: Bool? = self.isInbound(kind, name)
+                set.insert(
+                    type, resource.patched(patches.filter { $0.isInbound == isInbound && self.selects($0, name) }))
+            }
+        }
+        return set
+    }
+
+    /// Nil for what extensions leave alone, such as exposed paths and the clusters of collectors.
+    private func isInbound(_ kind: PropertyPatch.Resource, _ name: String) -> Bool? {
+        switch kind {
+        case .cluster:
+            self.clusters.contains { $0.name == name } ? false : name.hasPrefix(MeshName.localApp) ? true : nil
+        case .listener, .route:
+            name.hasPrefix("exposed_path_") ? nil : name.prefix { $0 != ":" } == MeshName.publicListener
+        }
+    }
+
+    private func selects(_ patch: PropertyPatch, _ name: String) -> Bool {
+        if patch.services.isEmpty { return true }
+        // The names of routes and listeners begin with that of their service, or are that of its cluster.
+        let cluster: MeshCluster? = self.clusters.first { $0.name == name }
+        let service: String = cluster?.targets.first?.service.service ?? String(name.prefix { $0 != ":" })
+        return patch.services.contains(service.asciiLowercased)
+    }
+
+    /// What the agent knows of. Envoy reports the scripts, modules and values that it refuses.
+    var extensionProblems: [String] {
+        self.settings.extensions.flatMap { one -> [String] in
+            self.problems(of: one).map { "\(one.name) in EnvoyExtensions \($0)" }
+        }
+    }
+
+    private func problems(of one: EnvoyExtension) -> [String] {
+        guard one.proxyType == self.registration.kind.rawValue else {
+            return one.isShared ? [] : ["has no effect on this proxy: its ProxyType is \(one.proxyType)"]
+        }
+        let applied: AppliedExtension = .init(one, at: self)
+        if let problem = applied.problem {
+            return ["\(one.failsClosed ? "denies all calls" : "has no effect"): \(problem)"]
+        }
+        var found: [String] = []
+        if one.needsHTTP, let traffic = self.unreadTraffic(for: one), one.failsClosed || !one.isShared {
+            found.append("needs HTTP, so it \(applied.closesTCP ? "denies" : "has no effect on") \(traffic)")
+        }
+        if one.isFilter, one.failsClosed, one.isInbound, self.registration.kind == .sidecar, self.settings.isPermissive
+        {
+            found.append("does not check callers without a certificate: MutualTLSMode is permissive")
+        }
+        for name in one.isShared ? [] : one.patches.flatMap(\.services) {
+            let called: [String] = self.upstreams.map(\.service) + self.clusters.flatMap(\.identities).map(\.service)
+            if !called.contains(where: { sameName($0, name) }) { found.append("names \(name), which is no upstream") }
+        }
+        return found
+    }
+
+    /// The calls at the extension's listeners in which the proxy sees no requests.
+    private func unreadTraffic(for one: EnvoyExtension) -> String? {
+        if case .api(let ports) = self.role {
+            let hasTCP: Bool = ports.contains { if case .connections = $0.usage { true } else { false } }
+            return hasTCP ? "calls at tcp listeners" : nil
+        }
+        guard one.isInbound else {
+            return self.upstreams.allSatisfy(\.protocol.isHTTP) || !one.failsClosed ? nil : "calls to tcp upstreams"
+        }
+        if !self.spokenProtocol.isHTTP { return "calls to this service, whose protocol is tcp" }
+        return self.registration.localPorts.isEmpty ? nil : "calls to named ports"
+    }
+}
+
+extension EncodedResource {
+    fileprivate func patched(_ patches: [PropertyPatch]) -> EncodedResource {
+        if patches.isEmpty { return self }
+        var any: Google_Protobuf_Any = .init()
+        any.typeURL = self.message.resource.typeURL
+        any.value = Data(patches.reduce([UInt8](self.message.resource.value)) { $1.applied(to: $0) })
+        var result: EncodedResource = .init(self.name, any: any, clusters: self.clusters)
+        result.namesHosts = self.namesHosts
+        for form in [self] + self.plainer { result.addPlainer(form) }
+        return result
+    }
+}
+
+extension EnvoyListener {
+    fileprivate mutating func changeChains(_ change: (inout EnvoyFilterChain) throws -> Void) rethrows {
+        for place in self.filterChains.indices where !self.filterChains[place].isClosed {
+            try change(&self.filterChains[place])
+        }
+        if self.hasDefaultFilterChain, !self.defaultFilterChain.isClosed { try change(&self.defaultFilterChain) }
+    }
+}
+
+extension EnvoyFilterChain {
+    /// The chain of a named port may have any name, but it has TLS.
+    fileprivate var isClosed: Bool { self.name == MeshName.closed && !self.hasTransportSocket }
+}
