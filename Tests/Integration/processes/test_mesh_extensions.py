@@ -186,6 +186,7 @@ def test_a_broken_required_script_denies_calls_until_it_is_repaired(mesh):
 
 
 def test_code_needs_the_permission_for_the_whole_mesh(cluster, mesh):
+    cluster.expect("lacks permission", "[Dd]enied")
     own = 'service "api" { policy = "write" }\n'
     owner, operator = cluster.token(own), cluster.token(own + 'mesh = "write"')
     for extension, status in [(lua(""), 403), (wasm("/a.wasm"), 403), (authz("HttpService", {"URI": ":9191"}), 200)]:
