@@ -365,13 +365,13 @@ let modules: [Module] = [
         ],
         testImports: [
             "APIFixtures", "Authentication", "ClusterAPI", "Compatibility", "JSON", "PreparedQueries", "Protocol",
-            "Registry", "Units", "Threads", "Fairness",
+            "Registry", "Units", "Threads", "Fairness", "Certificates",
         ], testProducts: [logging], optimized: false),
     Module(
         path: "FrontEnds/DNSServer",
         imports: [
             "Units", "Protocol", "DNSCodec", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Threads",
-            "ClusterAPI", "Audit", "Authentication", "Sockets", "APIModel", "Fairness", "JSON",
+            "ClusterAPI", "Audit", "Authentication", "Sockets", "APIModel", "Fairness",
         ],
         products: [nioCore, nioPosix, logging], testImports: ["APIModel", "Compatibility", "Certificates"]),
     // A program of its own, beside the agent.

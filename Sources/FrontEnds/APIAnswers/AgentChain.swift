@@ -66,7 +66,7 @@ public struct AgentChain: Codable, Sendable {
         @WriteOnly var MeshGateway: Gateway?
         public var Subset: Selection?
         public var ConnectTimeout: String?
-        @WriteOnly var External: Bool?
+        public var External: Bool?
         public var SNI: String?
         @WriteOnly var Name: String?
         var PrioritizeByLocality: Priority?

@@ -62,9 +62,19 @@ public struct ConnectionRules: Codable, Sendable {
     /// The decisions by service name, in lower case.
     public var Sources: JSONMap<Bool>
     public var Others: Bool
+    /// See `EnvoyOnlySettings`. Each is nil instead of empty.
+    public var InboundNeedsEnvoy: [String]?
+    public var OutboundNeedsEnvoy: [String]?
+    public var Ignored: [String]?
 
-    public init(_ rules: DestinationRules) {
-        func allows(_ source: String) -> Bool { rules.decide(from: source, request: nil) == .allow }
+    /// If inbound calls need Envoy, everybody is denied. So proxies of older versions refuse them, too.
+    public init(_ rules: DestinationRules, _ settings: EnvoyOnlySettings) {
+        func allows(_ source: String) -> Bool {
+            settings.inbound.isEmpty && rules.decide(from: source, request: nil) == .allow
+        }
+        self.InboundNeedsEnvoy = settings.inbound.isEmpty ? nil : settings.inbound
+        self.OutboundNeedsEnvoy = settings.outbound.isEmpty ? nil : settings.outbound
+        self.Ignored = settings.ignored.isEmpty ? nil : settings.ignored
         self.Sources = JSONMap(
             rules.intentions.map(\.source).filter { $0 != Intention.anyone }.map { ($0, allows($0)) })
         self.Others = allows(Intention.anyone)

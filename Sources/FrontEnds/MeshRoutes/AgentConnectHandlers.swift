@@ -117,9 +117,14 @@ struct AgentConnectHandlers {
         var request = request
         request.source = .view(.meshPolicy, isCacheHit: true)
         let fallback = api.settings.intentionFallback
-        return try await api.read(request, { $0.rules(toward: service, fallback: fallback).map { Shown($0) } }) {
-            .json(request, mark: $1, encoding: ConnectionRules($0.value))
+        let query: (Registry) throws(APIError) -> Answer<Shown<ConnectionRules>> = { registry in
+            let rules: Answer<DestinationRules> = registry.rules(toward: service, fallback: fallback)
+            let settings: Answer<EnvoyOnlySettings> = registry.envoyOnlySettings(service)
+            return Answer(
+                value: Shown(ConnectionRules(rules.value, settings.value)), index: max(rules.index, settings.index),
+                watch: rules.watch + settings.watch)
         }
+        return try await api.read(request, query) { .json(request, mark: $1, encoding: $0.value) }
     }
 
     private func question(_ request: APIRequest) throws(APIError) -> Question {

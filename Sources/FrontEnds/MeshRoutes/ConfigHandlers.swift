@@ -21,6 +21,7 @@ enum ConfigHandlers {
         let index = try self.index(request)
         // A conflict tells about other entries.
         try request.require(entry.kind.needToWrite(entry.name))
+        if entry.runsCode { try request.require(.write(.mesh)) }
         do throws(ConfigEntryError) { try entry.validate() } catch { throw APIError(error) }
         // The entry's chain shows the entries of these services, and its proxies get their instances.
         for service in entry.chainedServices.sorted() { try request.require(.read(.service, service)) }

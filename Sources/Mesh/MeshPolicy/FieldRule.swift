@@ -25,7 +25,6 @@ struct FieldRule: Sendable {
     }
 
     static let noPeers = FieldRule.notOffered("there are no peers yet")
-    static let noLocality = FieldRule.notOffered("Serai does not choose instances by their locality")
     static let noReplacementByText = FieldRule.notOffered("what proxies are sent can't be replaced by text")
 }
 

@@ -20,7 +20,9 @@ actor UpstreamFollower {
     /// The target that new connections go to, or did before no target had an instance.
     private var current: UpstreamTarget?
     private var isFailedOver = false
+    private var hasSaidThatZonesNeedEnvoy: Bool = false
     private var hasSaidWhatNeedsEnvoy = false
+    private var hasExternalTarget: Bool = false
 
     init(_ upstream: ProxyDefinition.Upstream, _ path: UpstreamPath, api: any AgentAPI, logger: Logger) {
         self.upstream = upstream
@@ -62,6 +64,19 @@ actor UpstreamFollower {
     // MARK: - The chain
 
     private func apply(_ chain: AgentChain) async {
+        if !self.hasSaidThatZonesNeedEnvoy, chain.prefersNearby {
+            self.hasSaidThatZonesNeedEnvoy = true
+            self.logger.warning(
+                "this proxy ignores PrioritizeByLocality, because it needs Envoy",
+                metadata: ["service": "\(self.upstream.service)"])
+        }
+        let isExternal: Bool = chain.Targets.pairs.contains { $0.value.External == true }
+        if isExternal, !self.hasExternalTarget {
+            self.logger.warning(
+                "this proxy can't call a service by its ExternalSNI, because that needs Envoy",
+                metadata: ["service": "\(self.upstream.service)"])
+        }
+        self.hasExternalTarget = isExternal
         if let targets = chain.connectionTargets(in: self.upstream.datacenter) { return self.follow(targets) }
         if !self.hasSaidWhatNeedsEnvoy {
             self.hasSaidWhatNeedsEnvoy = true

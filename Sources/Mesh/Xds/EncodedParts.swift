@@ -25,14 +25,16 @@ public struct EncodedParts: Sendable {
     public init(_ snapshot: ProxySnapshot, after known: [EncodedParts]) throws {
         self.snapshot = snapshot
         // Everything else follows from the rest of the snapshot.
-        guard case .sidecar = snapshot.role, snapshot.redirected == nil else {
-            self.frame = try snapshot.resources()
+        guard case .sidecar = snapshot.role, snapshot.redirected == nil, !snapshot.hasExtensions else {
+            self.frame = try snapshot.resources().withGenerations()
             return
         }
         let known = known.filter {
             $0.snapshot.settings == snapshot.settings && $0.snapshot.identity == snapshot.identity
         }
-        self.frame = try known.first { $0.snapshot.frame == snapshot.frame }?.frame ?? snapshot.frame.resources()
+        self.frame =
+            try known.first { $0.snapshot.frame == snapshot.frame }?.frame
+            ?? snapshot.frame.resources().withGenerations()
         for settings in snapshot.clusters {
             let same = known.lazy.compactMap { $0.clusters[settings.name] }.first { $0.settings == settings }
             self.clusters[settings.name] =
@@ -66,7 +68,7 @@ extension ProxySnapshot {
     fileprivate func listenerInAllForms(to upstream: Upstream) throws -> EncodedResource? {
         var listener = try self.listener(to: upstream)
         for form in self.plainerForms { listener?.addPlainer(try form.listener(to: upstream)) }
-        return listener
+        return try listener?.withGenerations()
     }
 
     fileprivate var frame: ProxySnapshot {

@@ -48,11 +48,15 @@ extension ProxySnapshot {
     mutating func completeSettings(_ reader: PolicyReader, _ facts: MeshFacts) {
         self.note(self.registration.problems + (self.gatewayAddresses?.problems ?? []))
         self.note(self.unusedTracing)
+        self.note(self.extensionProblems)
         self.add(self.registration.unusableUpstreams)
         switch self.role {
         case .sidecar(let rules):
             self.waitForRoutes(reader.routeTimeouts(toward: self.registration.service))
             self.noteUnreadRequests(rules)
+            if self.settings.isPermissive, let why = self.whyStrict {
+                self.note(["MutualTLSMode permissive has no effect: \(why)"])
+            }
             if let address = self.config("bind_address")?.text, listeningAddress(address) == nil {
                 self.note(["Config.bind_address of the proxy-defaults has no effect: it must be an IP address"])
             }
@@ -140,6 +144,9 @@ extension ProxySnapshot {
         }
         if !reader.settings(of: name).rateLimits.isEmpty {
             self.note(["RateLimits has no effect behind a terminating gateway"], about: name)
+        }
+        if reader.settings(of: name).extensions.contains(where: { !$0.isShared }) {
+            self.note(["EnvoyExtensions has no effect behind a terminating gateway"], about: name)
         }
         guard service.cluster.protocol.isHTTP else { return service }
         let routes = reader.routeTimeouts(toward: name)

@@ -130,7 +130,7 @@ public struct ProxySnapshot: Sendable, Equatable {
         var set = try self.extended(self.written())
         for form in self.plainerForms {
             for (name, plainer) in try form.extended(form.written())[.listener] {
-                set[.listener][name]?.addPlainer(plainer)
+                for one in [plainer] + plainer.plainer { set[.listener][name]?.addPlainer(one) }
             }
         }
         return set

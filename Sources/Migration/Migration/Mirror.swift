@@ -221,7 +221,7 @@ final class Mirror: Sendable {
             datacenter: self.cluster.identity.datacenter,
             now: SystemClock.wallTime())
         let translation: Translation = try await NIOThreadPool.singleton.runIfActive { Translation(state, for: target) }
-        try await DocumentStore(self.cluster).prepareServers(forRootIn: translation.rows)
+        try await DocumentStore(self.cluster).prepareServers(forImported: translation.rows)
         return translation
     }
 

@@ -39,7 +39,8 @@ struct NodeAssembly: Sendable {
             audit: audit, tally: traffic.tally, certificates: listeners)
         let mesh: NodeMesh = NodeMesh(certificates: certificates, sidecars: proxies, traffic: traffic.store)
         let doctor: AgentDoctor = AgentDoctor(
-            node, local: local, mesh: mesh, callers: callers, backups: server?.backups, migration: succession.migration)
+            node, local: local, mesh: mesh, callers: callers, backups: server?.backups, migration: succession.migration,
+            tally: traffic.tally)
         let routes: RouteTable = .complete(
             agent: local, snapshot: server?.snapshots ?? NoSnapshots(), debug: server?.debug ?? NoDebugAPI(),
             process: ThisProcess(dataDirectory: configuration.dataDirectory),

@@ -37,6 +37,18 @@ public struct EntryName {
     }
 }
 
+extension APIClient {
+    /// For warnings only, so it is nil if the entry can't be read. The write that follows reports its own errors.
+    fileprivate func entry(_ name: EntryName) async -> ConfigEntry? {
+        var name: EntryName = name
+        name.name = ConfigEntry.Kind(rawValue: name.kind)?.onlyName ?? name.name
+        guard let reply = try? await self.send(.GET, name.path, timeout: .seconds(5)),
+            reply.status == 200
+        else { return nil }
+        return try? ConfigEntry(unvalidated: HCLDocument.parse(reply.body, syntax: .json, file: name.text))
+    }
+}
+
 enum EntryFile {
     /// Reads JSON or HCL. `-` is standard input.
     static func read(_ path: String) throws -> HCLValue {
@@ -71,14 +83,17 @@ struct ConfigWrite: AsyncParsableCommand {
         }
         let entry = try EntryFile.read(self.files[0])
         let name = try EntryName(of: entry)
-        let answer = try await self.api.client().demand(
+        let client: APIClient = try self.api.client()
+        let old: ConfigEntry? = await client.entry(name)
+        let answer = try await client.demand(
             .PUT, "/v1/config", query: self.cas ? [("cas", "\(self.modifyIndex)")] : [],
             body: Array(entry.json.utf8), failing: "Error writing config entry \(name.text)")
         guard answer.text == "true" else {
             throw CommandFailure("Config entry not updated: \(name.text)")
         }
         self.api.showDone("Config entry written: \(name.text)")
-        for problem in (try? ConfigEntry(reading: entry))?.settingsWithoutEffect ?? [] {
+        guard let new = try? ConfigEntry(reading: entry) else { return }
+        for problem in new.settingsWithoutEffect + ConfigEntry.interruptions(from: old, to: new) {
             Output.error("Warning: \(name.text): \(problem)")
         }
     }
@@ -138,12 +153,17 @@ struct ConfigDelete: AsyncParsableCommand {
         let entry =
             try self.filename.map { try EntryName(of: EntryFile.read($0)) }
             ?? EntryName(kind: self.kind, name: self.name)
-        let answer = try await self.api.client().demand(
+        let client: APIClient = try self.api.client()
+        let old: ConfigEntry? = await client.entry(entry)
+        let answer = try await client.demand(
             .DELETE, entry.path, query: self.cas ? [("cas", "\(self.modifyIndex)")] : [],
             failing: "Error deleting config entry \(entry.text)")
         if self.cas, answer.text != "true" {
             throw CommandFailure("Config entry not deleted: \(entry.text)")
         }
         self.api.showDone("Config entry deleted: \(entry.text)")
+        for problem in ConfigEntry.interruptions(from: old, to: nil) {
+            Output.error("Warning: \(entry.text): \(problem)")
+        }
     }
 }

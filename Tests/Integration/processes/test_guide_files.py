@@ -6,7 +6,7 @@ import pytest
 from harness import OPEN, SERAI, Cluster, run
 
 
-@pytest.mark.parametrize("name", ["intentions", "gateways", "envoy"])
+@pytest.mark.parametrize("name", ["intentions", "gateways", "envoy", "extensions"])
 def test_entries_are_accepted_in_their_order(folder, name):
     entries = pages.read(f"docs/guides/mesh/{name}.md").entries
     assert entries

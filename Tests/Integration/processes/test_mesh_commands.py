@@ -80,7 +80,8 @@ def test_config_write_names_each_wrong_value(cluster, mesh):
     }
     text = warnings({key: wrong for key, (wrong, _) in values.items()})
     assert [key for key in values if f"Config.{key}" not in text] == []
-    assert warnings({key: right for key, (_, right) in values.items()}) == ""
+    (line,) = warnings({key: right for key, (_, right) in values.items()}).splitlines()
+    assert "Config.bind_port can close open connections" in line
 
 
 def test_explain_follows_the_datacenter_of_an_upstream(cluster, mesh):

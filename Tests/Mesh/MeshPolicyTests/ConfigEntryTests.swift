@@ -56,7 +56,6 @@ struct ConfigEntryTests {
                 #"{"Kind":"service-defaults","Name":"a","ExternalSNI":"x","UpstreamConfig":{"Defaults":{"MeshGateway":{"Mode":"local"}},"Overrides":[{"Name":"b","MeshGateway":{"Mode":"local"}}]}}"#,
                 [
                     "UpstreamConfig.Defaults.MeshGateway.Mode", "UpstreamConfig.Overrides[0].MeshGateway.Mode",
-                    "ExternalSNI",
                 ]
             ),
             (#"{"Kind":"mesh","Peering":{"PeerThroughMeshGateways":true}}"#, ["Peering.PeerThroughMeshGateways"]),
@@ -122,7 +121,7 @@ struct ConfigEntryTests {
                 #""Kind":"service-defaults","TransparentProxy":{"OutboundListenerPort":70000}"#,
                 "TransparentProxy.OutboundListenerPort: must be a port"
             ),
-            (#""Kind":"service-defaults","MutualTLSMode":"permissive""#, "MutualTLSMode: not offered"),
+            (#""Kind":"service-defaults","MutualTLSMode":"lax""#, "MutualTLSMode: "),
             (
                 #""Kind":"proxy-defaults","Config":{"opentelemetry_address":"http://collector:4317"}"#,
                 "Config.opentelemetry_address: must be a host with a port"
@@ -139,7 +138,10 @@ struct ConfigEntryTests {
                 #""Kind":"service-defaults","UpstreamConfig":{"Overrides":[{"Protocol":"tcp"}]}"#,
                 "UpstreamConfig.Overrides[0].Name"
             ),
-            (#""Kind":"proxy-defaults","EnvoyExtensions":[{"Name":"builtin/lua"}]"#, "EnvoyExtensions: not offered"),
+            (
+                #""Kind":"proxy-defaults","EnvoyExtensions":[{"Name":"builtin/lua"}]"#,
+                "EnvoyExtensions[0].Arguments.Listener: is required"
+            ),
             (
                 #""Kind":"mesh","HTTP":{"Incoming":{"RequestNormalization":{"InsecureDisablePathNormalization":true}}}"#,
                 "HTTP.Incoming.RequestNormalization.InsecureDisablePathNormalization: not offered"

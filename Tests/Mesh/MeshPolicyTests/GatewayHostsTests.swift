@@ -41,6 +41,32 @@ struct GatewayHostsTests {
         }
     }
 
+    @Test(arguments: ["Default", "Override"], [[], ["a.private.test"], ["*.private.test"], ["*.test"]] as [[String]])
+    func noWiderListenerServesTheHostsOfOneWithTokens(field: String, names: [String]) throws {
+        var shelf = Shelf()
+        try shelf.write(
+            #"{"Kind":"jwt-provider","Name":"p","JSONWebKeySet":{"Local":{"JWKS":"eyJrZXlzIjpbXX0="}}}"#)
+        try shelf.write(
+            #"""
+            {"Kind":"api-gateway","Name":"g","Listeners":[{"Name":"open","Port":80,"Protocol":"http"},
+             {"Name":"b","Port":80,"Protocol":"http","Hostname":"*.private.test","\#(field)":{"JWT":{"Providers":[{"Name":"p"}]}}}]}
+            """#)
+        for (name, hosts) in [("r", names), ("any", [])] {
+            try shelf.write(
+                #"""
+                {"Kind":"http-route","Name":"\#(name)","Hostnames":\#(hosts),"Parents":[{"Name":"g","SectionName":"open"}],
+                 "Rules":[{"Services":[{"Name":"web"}]}]}
+                """#)
+        }
+        let gateway = try #require(shelf.registry.apiGateway("g"))
+        var guarded: [APIGateway.Host] = []
+        if case .requests(let hosts)? = gateway.ports.first?.usage {
+            guarded = hosts.filter { $0.name.hasSuffix(".private.test") }
+        }
+        #expect(guarded.map(\.name) == ["*.private.test"] && guarded.allSatisfy { ($0.routes + $0.inherited).isEmpty })
+        #expect(gateway.problems.count == names.count { $0.hasSuffix(".private.test") })
+    }
+
     @Test func theCopiesOfWildcardRoutesAreBounded() throws {
         let (hosts, paths) = ((100...200).map { "h\($0).test" }, (1...100).map { "/\($0)" })
         let found = try self.gateway(listeners: [""], [(0, [], paths), (0, hosts, ["/own"])])

@@ -63,7 +63,7 @@ struct EncodedPartsTests {
         for _ in 0..<scaled(300) {
             let snapshot = try self.snapshot(&random)
             let parts = try EncodedParts(snapshot, after: known)
-            #expect(self.versions(parts.all) == self.versions(try snapshot.resources()))
+            #expect(self.versions(parts.all) == self.versions(try snapshot.resources().withGenerations()))
             known = [parts] + known.prefix(1)
         }
     }

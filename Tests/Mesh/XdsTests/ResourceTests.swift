@@ -57,7 +57,9 @@ struct ResourceTests {
         let manager = try sidecar(.http).resources().requests(self.publicListener)
         #expect(manager.normalizePath.value && manager.mergeSlashes)
         #expect(manager.pathWithEscapedSlashesAction == .unescapeAndForward)
-        #expect(manager.httpFilters.map(\.name) == ["envoy.filters.http.rbac", "envoy.filters.http.router"])
+        #expect(
+            manager.httpFilters.map(\.name) == ["tokens:public_listener"]
+                + ["rbac", "local_ratelimit", "router"].map { "envoy.filters.http.\($0)" })
         #expect(manager.rds.routeConfigName == "public_listener")
     }
 

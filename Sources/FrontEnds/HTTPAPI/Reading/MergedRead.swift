@@ -61,12 +61,13 @@ extension HTTPAPI {
 }
 
 extension Answer where Value: AccessFiltered & WithRegistrations {
-    fileprivate func merged(in registry: Registry, for caller: Caller) -> Answer<Prefiltered<Value>> {
+    fileprivate func merged(in registry: Registry, for caller: Caller) throws(APIError) -> Answer<Prefiltered<Value>> {
         var answer: Answer<Value> = self
         // Hidden rows go first, so that the index does not tell whether one of them is a proxy.
         let hasHiddenRows: Bool = !caller.isUnlimited && answer.value.removeHidden(from: caller)
         var defaults = CentralDefaults(registry, for: caller)
         answer.value.merge(&defaults)
+        if let what = defaults.unreadable { throw APIError(500, "merge-central-config: \(what) can't be read") }
         for kind in [ConfigEntry.Kind.proxyDefaults, .serviceDefaults] where defaults.wereRead {
             let changes: Answer<Void> = registry.changes(ofDocuments: kind.rawValue)
             answer.index = max(answer.index, changes.index)

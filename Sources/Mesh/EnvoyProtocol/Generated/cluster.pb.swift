@@ -180,6 +180,15 @@ public nonisolated struct EnvoyOutlierDetection: Sendable {
   /// Clears the value of `failurePercentageRequestVolume`. Subsequent reads from it will return its default value.
   public mutating func clearFailurePercentageRequestVolume() {self._failurePercentageRequestVolume = nil}
 
+  public var maxEjectionTime: SwiftProtobuf.Google_Protobuf_Duration {
+    get {_maxEjectionTime ?? SwiftProtobuf.Google_Protobuf_Duration()}
+    set {_maxEjectionTime = newValue}
+  }
+  /// Returns true if `maxEjectionTime` has been explicitly set.
+  public var hasMaxEjectionTime: Bool {self._maxEjectionTime != nil}
+  /// Clears the value of `maxEjectionTime`. Subsequent reads from it will return its default value.
+  public mutating func clearMaxEjectionTime() {self._maxEjectionTime = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -194,6 +203,7 @@ public nonisolated struct EnvoyOutlierDetection: Sendable {
   fileprivate var _enforcingFailurePercentageLocalOrigin: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
   fileprivate var _failurePercentageMinimumHosts: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
   fileprivate var _failurePercentageRequestVolume: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
+  fileprivate var _maxEjectionTime: SwiftProtobuf.Google_Protobuf_Duration? = nil
 }
 
 public nonisolated struct EnvoyUpstreamConnectionOptions: Sendable {
@@ -563,11 +573,21 @@ public nonisolated struct EnvoyCluster: @unchecked Sendable {
     /// Clears the value of `healthyPanicThreshold`. Subsequent reads from it will return its default value.
     public mutating func clearHealthyPanicThreshold() {self._healthyPanicThreshold = nil}
 
+    public var updateMergeWindow: SwiftProtobuf.Google_Protobuf_Duration {
+      get {_updateMergeWindow ?? SwiftProtobuf.Google_Protobuf_Duration()}
+      set {_updateMergeWindow = newValue}
+    }
+    /// Returns true if `updateMergeWindow` has been explicitly set.
+    public var hasUpdateMergeWindow: Bool {self._updateMergeWindow != nil}
+    /// Clears the value of `updateMergeWindow`. Subsequent reads from it will return its default value.
+    public mutating func clearUpdateMergeWindow() {self._updateMergeWindow = nil}
+
     public var unknownFields = SwiftProtobuf.UnknownStorage()
 
     public init() {}
 
     fileprivate var _healthyPanicThreshold: EnvoyPercent? = nil
+    fileprivate var _updateMergeWindow: SwiftProtobuf.Google_Protobuf_Duration? = nil
   }
 
   public nonisolated struct LeastRequestLbConfig: Sendable {
@@ -712,7 +732,7 @@ nonisolated extension EnvoyCircuitBreakers.Thresholds: SwiftProtobuf.Message, Sw
 
 nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".OutlierDetection"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}consecutive_5xx\0\u{1}interval\0\u{3}base_ejection_time\0\u{3}max_ejection_percent\0\u{3}enforcing_consecutive_5xx\0\u{4}\u{7}split_external_local_origin_errors\0\u{4}\u{2}enforcing_consecutive_local_origin_failure\0\u{4}\u{2}failure_percentage_threshold\0\u{4}\u{2}enforcing_failure_percentage_local_origin\0\u{3}failure_percentage_minimum_hosts\0\u{3}failure_percentage_request_volume\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}consecutive_5xx\0\u{1}interval\0\u{3}base_ejection_time\0\u{3}max_ejection_percent\0\u{3}enforcing_consecutive_5xx\0\u{4}\u{7}split_external_local_origin_errors\0\u{4}\u{2}enforcing_consecutive_local_origin_failure\0\u{4}\u{2}failure_percentage_threshold\0\u{4}\u{2}enforcing_failure_percentage_local_origin\0\u{3}failure_percentage_minimum_hosts\0\u{3}failure_percentage_request_volume\0\u{3}max_ejection_time\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -731,6 +751,7 @@ nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobu
       case 18: try { try decoder.decodeSingularMessageField(value: &self._enforcingFailurePercentageLocalOrigin) }()
       case 19: try { try decoder.decodeSingularMessageField(value: &self._failurePercentageMinimumHosts) }()
       case 20: try { try decoder.decodeSingularMessageField(value: &self._failurePercentageRequestVolume) }()
+      case 21: try { try decoder.decodeSingularMessageField(value: &self._maxEjectionTime) }()
       default: break
       }
     }
@@ -774,6 +795,9 @@ nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobu
     try { if let v = self._failurePercentageRequestVolume {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
     } }()
+    try { if let v = self._maxEjectionTime {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 21)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -789,6 +813,7 @@ nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobu
     if lhs._enforcingFailurePercentageLocalOrigin != rhs._enforcingFailurePercentageLocalOrigin {return false}
     if lhs._failurePercentageMinimumHosts != rhs._failurePercentageMinimumHosts {return false}
     if lhs._failurePercentageRequestVolume != rhs._failurePercentageRequestVolume {return false}
+    if lhs._maxEjectionTime != rhs._maxEjectionTime {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1098,7 +1123,7 @@ nonisolated extension EnvoyCluster.EdsClusterConfig: SwiftProtobuf.Message, Swif
 
 nonisolated extension EnvoyCluster.CommonLbConfig: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = EnvoyCluster.protoMessageName + ".CommonLbConfig"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}healthy_panic_threshold\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}healthy_panic_threshold\0\u{4}\u{3}update_merge_window\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1107,6 +1132,7 @@ nonisolated extension EnvoyCluster.CommonLbConfig: SwiftProtobuf.Message, SwiftP
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._healthyPanicThreshold) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._updateMergeWindow) }()
       default: break
       }
     }
@@ -1120,11 +1146,15 @@ nonisolated extension EnvoyCluster.CommonLbConfig: SwiftProtobuf.Message, SwiftP
     try { if let v = self._healthyPanicThreshold {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
     } }()
+    try { if let v = self._updateMergeWindow {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: EnvoyCluster.CommonLbConfig, rhs: EnvoyCluster.CommonLbConfig) -> Bool {
     if lhs._healthyPanicThreshold != rhs._healthyPanicThreshold {return false}
+    if lhs._updateMergeWindow != rhs._updateMergeWindow {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

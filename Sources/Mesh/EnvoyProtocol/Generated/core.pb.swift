@@ -347,12 +347,70 @@ public nonisolated struct EnvoyAggregatedConfigSource: Sendable {
   public init() {}
 }
 
+public nonisolated struct EnvoyApiConfigSource: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var apiType: EnvoyApiConfigSource.ApiType = .deprecatedAndUnavailableDoNotUse
+
+  public var grpcServices: [EnvoyGrpcService] = []
+
+  public var transportApiVersion: EnvoyApiVersion = .auto
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public nonisolated enum ApiType: SwiftProtobuf.Enum, Swift.CaseIterable {
+    public typealias RawValue = Int
+    case deprecatedAndUnavailableDoNotUse // = 0
+    case grpc // = 2
+    case UNRECOGNIZED(Int)
+
+    public init() {
+      self = .deprecatedAndUnavailableDoNotUse
+    }
+
+    public init?(rawValue: Int) {
+      switch rawValue {
+      case 0: self = .deprecatedAndUnavailableDoNotUse
+      case 2: self = .grpc
+      default: self = .UNRECOGNIZED(rawValue)
+      }
+    }
+
+    public var rawValue: Int {
+      switch self {
+      case .deprecatedAndUnavailableDoNotUse: return 0
+      case .grpc: return 2
+      case .UNRECOGNIZED(let i): return i
+      }
+    }
+
+    // The compiler won't synthesize support with the UNRECOGNIZED case.
+    public static let allCases: [EnvoyApiConfigSource.ApiType] = [
+      .deprecatedAndUnavailableDoNotUse,
+      .grpc,
+    ]
+
+  }
+
+  public init() {}
+}
+
 public nonisolated struct EnvoyConfigSource: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
   public var configSourceSpecifier: EnvoyConfigSource.OneOf_ConfigSourceSpecifier? = nil
+
+  public var apiConfigSource: EnvoyApiConfigSource {
+    get {
+      if case .apiConfigSource(let v)? = configSourceSpecifier {return v}
+      return EnvoyApiConfigSource()
+    }
+    set {configSourceSpecifier = .apiConfigSource(newValue)}
+  }
 
   public var ads: EnvoyAggregatedConfigSource {
     get {
@@ -376,6 +434,7 @@ public nonisolated struct EnvoyConfigSource: Sendable {
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_ConfigSourceSpecifier: Equatable, Sendable {
+    case apiConfigSource(EnvoyApiConfigSource)
     case ads(EnvoyAggregatedConfigSource)
 
   }
@@ -775,6 +834,17 @@ public nonisolated struct EnvoyExtensionConfigSource: Sendable {
   /// Clears the value of `configSource`. Subsequent reads from it will return its default value.
   public mutating func clearConfigSource() {self._configSource = nil}
 
+  public var defaultConfig: SwiftProtobuf.Google_Protobuf_Any {
+    get {_defaultConfig ?? SwiftProtobuf.Google_Protobuf_Any()}
+    set {_defaultConfig = newValue}
+  }
+  /// Returns true if `defaultConfig` has been explicitly set.
+  public var hasDefaultConfig: Bool {self._defaultConfig != nil}
+  /// Clears the value of `defaultConfig`. Subsequent reads from it will return its default value.
+  public mutating func clearDefaultConfig() {self._defaultConfig = nil}
+
+  public var applyDefaultConfigWithoutWarming: Bool = false
+
   public var typeUrls: [String] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -782,6 +852,7 @@ public nonisolated struct EnvoyExtensionConfigSource: Sendable {
   public init() {}
 
   fileprivate var _configSource: EnvoyConfigSource? = nil
+  fileprivate var _defaultConfig: SwiftProtobuf.Google_Protobuf_Any? = nil
 }
 
 public nonisolated struct EnvoyHttp2ProtocolOptions: Sendable {
@@ -1251,9 +1322,9 @@ nonisolated extension EnvoyAggregatedConfigSource: SwiftProtobuf.Message, SwiftP
   }
 }
 
-nonisolated extension EnvoyConfigSource: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  public static let protoMessageName: String = _protobuf_package + ".ConfigSource"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\u{3}ads\0\u{3}initial_fetch_timeout\0\u{4}\u{2}resource_api_version\0")
+nonisolated extension EnvoyApiConfigSource: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ApiConfigSource"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}api_type\0\u{4}\u{3}grpc_services\0\u{4}\u{4}transport_api_version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1261,6 +1332,63 @@ nonisolated extension EnvoyConfigSource: SwiftProtobuf.Message, SwiftProtobuf._M
       // allocates stack space for every case branch when no optimizations are
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
+      case 1: try { try decoder.decodeSingularEnumField(value: &self.apiType) }()
+      case 4: try { try decoder.decodeRepeatedMessageField(value: &self.grpcServices) }()
+      case 8: try { try decoder.decodeSingularEnumField(value: &self.transportApiVersion) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.apiType != .deprecatedAndUnavailableDoNotUse {
+      try visitor.visitSingularEnumField(value: self.apiType, fieldNumber: 1)
+    }
+    if !self.grpcServices.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.grpcServices, fieldNumber: 4)
+    }
+    if self.transportApiVersion != .auto {
+      try visitor.visitSingularEnumField(value: self.transportApiVersion, fieldNumber: 8)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyApiConfigSource, rhs: EnvoyApiConfigSource) -> Bool {
+    if lhs.apiType != rhs.apiType {return false}
+    if lhs.grpcServices != rhs.grpcServices {return false}
+    if lhs.transportApiVersion != rhs.transportApiVersion {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyApiConfigSource.ApiType: SwiftProtobuf._ProtoNameProviding {
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0DEPRECATED_AND_UNAVAILABLE_DO_NOT_USE\0\u{2}\u{2}GRPC\0")
+}
+
+nonisolated extension EnvoyConfigSource: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ConfigSource"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}\u{2}api_config_source\0\u{1}ads\0\u{3}initial_fetch_timeout\0\u{4}\u{2}resource_api_version\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 2: try {
+        var v: EnvoyApiConfigSource?
+        var hadOneofValue = false
+        if let current = self.configSourceSpecifier {
+          hadOneofValue = true
+          if case .apiConfigSource(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.configSourceSpecifier = .apiConfigSource(v)
+        }
+      }()
       case 3: try {
         var v: EnvoyAggregatedConfigSource?
         var hadOneofValue = false
@@ -1286,9 +1414,17 @@ nonisolated extension EnvoyConfigSource: SwiftProtobuf.Message, SwiftProtobuf._M
     // allocates stack space for every if/case branch local when no optimizations
     // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
     // https://github.com/apple/swift-protobuf/issues/1182
-    try { if case .ads(let v)? = self.configSourceSpecifier {
+    switch self.configSourceSpecifier {
+    case .apiConfigSource?: try {
+      guard case .apiConfigSource(let v)? = self.configSourceSpecifier else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+    }()
+    case .ads?: try {
+      guard case .ads(let v)? = self.configSourceSpecifier else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
-    } }()
+    }()
+    case nil: break
+    }
     try { if let v = self._initialFetchTimeout {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
     } }()
@@ -1875,7 +2011,7 @@ nonisolated extension EnvoyTypedExtensionConfig: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension EnvoyExtensionConfigSource: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ExtensionConfigSource"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}config_source\0\u{4}\u{3}type_urls\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}config_source\0\u{3}default_config\0\u{3}apply_default_config_without_warming\0\u{3}type_urls\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1884,6 +2020,8 @@ nonisolated extension EnvoyExtensionConfigSource: SwiftProtobuf.Message, SwiftPr
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._configSource) }()
+      case 2: try { try decoder.decodeSingularMessageField(value: &self._defaultConfig) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.applyDefaultConfigWithoutWarming) }()
       case 4: try { try decoder.decodeRepeatedStringField(value: &self.typeUrls) }()
       default: break
       }
@@ -1898,6 +2036,12 @@ nonisolated extension EnvoyExtensionConfigSource: SwiftProtobuf.Message, SwiftPr
     try { if let v = self._configSource {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
     } }()
+    try { if let v = self._defaultConfig {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+    } }()
+    if self.applyDefaultConfigWithoutWarming != false {
+      try visitor.visitSingularBoolField(value: self.applyDefaultConfigWithoutWarming, fieldNumber: 3)
+    }
     if !self.typeUrls.isEmpty {
       try visitor.visitRepeatedStringField(value: self.typeUrls, fieldNumber: 4)
     }
@@ -1906,6 +2050,8 @@ nonisolated extension EnvoyExtensionConfigSource: SwiftProtobuf.Message, SwiftPr
 
   public static func ==(lhs: EnvoyExtensionConfigSource, rhs: EnvoyExtensionConfigSource) -> Bool {
     if lhs._configSource != rhs._configSource {return false}
+    if lhs._defaultConfig != rhs._defaultConfig {return false}
+    if lhs.applyDefaultConfigWithoutWarming != rhs.applyDefaultConfigWithoutWarming {return false}
     if lhs.typeUrls != rhs.typeUrls {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

@@ -60,10 +60,19 @@ public nonisolated struct EnvoyHttpFilter: Sendable {
     set {configType = .typedConfig(newValue)}
   }
 
+  public var configDiscovery: EnvoyExtensionConfigSource {
+    get {
+      if case .configDiscovery(let v)? = configType {return v}
+      return EnvoyExtensionConfigSource()
+    }
+    set {configType = .configDiscovery(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_ConfigType: Equatable, Sendable {
     case typedConfig(SwiftProtobuf.Google_Protobuf_Any)
+    case configDiscovery(EnvoyExtensionConfigSource)
 
   }
 
@@ -496,7 +505,7 @@ nonisolated extension EnvoyRds: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
 
 nonisolated extension EnvoyHttpFilter: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".HttpFilter"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{4}\u{3}typed_config\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{4}\u{3}typed_config\0\u{3}config_discovery\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -518,6 +527,19 @@ nonisolated extension EnvoyHttpFilter: SwiftProtobuf.Message, SwiftProtobuf._Mes
           self.configType = .typedConfig(v)
         }
       }()
+      case 5: try {
+        var v: EnvoyExtensionConfigSource?
+        var hadOneofValue = false
+        if let current = self.configType {
+          hadOneofValue = true
+          if case .configDiscovery(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.configType = .configDiscovery(v)
+        }
+      }()
       default: break
       }
     }
@@ -531,9 +553,17 @@ nonisolated extension EnvoyHttpFilter: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.name.isEmpty {
       try visitor.visitSingularStringField(value: self.name, fieldNumber: 1)
     }
-    try { if case .typedConfig(let v)? = self.configType {
+    switch self.configType {
+    case .typedConfig?: try {
+      guard case .typedConfig(let v)? = self.configType else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
-    } }()
+    }()
+    case .configDiscovery?: try {
+      guard case .configDiscovery(let v)? = self.configType else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    }()
+    case nil: break
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 

@@ -61,6 +61,15 @@ public nonisolated struct EnvoyFilterChainMatch: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
+  public var destinationPort: SwiftProtobuf.Google_Protobuf_UInt32Value {
+    get {_destinationPort ?? SwiftProtobuf.Google_Protobuf_UInt32Value()}
+    set {_destinationPort = newValue}
+  }
+  /// Returns true if `destinationPort` has been explicitly set.
+  public var hasDestinationPort: Bool {self._destinationPort != nil}
+  /// Clears the value of `destinationPort`. Subsequent reads from it will return its default value.
+  public mutating func clearDestinationPort() {self._destinationPort = nil}
+
   public var serverNames: [String] = []
 
   public var directSourcePrefixRanges: [EnvoyCidrRange] = []
@@ -68,6 +77,8 @@ public nonisolated struct EnvoyFilterChainMatch: Sendable {
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
+
+  fileprivate var _destinationPort: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
 }
 
 public nonisolated struct EnvoyListenerFilterChainMatchPredicate: @unchecked Sendable {
@@ -427,7 +438,7 @@ nonisolated extension EnvoyFilter: SwiftProtobuf.Message, SwiftProtobuf._Message
 
 nonisolated extension EnvoyFilterChainMatch: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FilterChainMatch"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}\u{b}server_names\0\u{4}\u{2}direct_source_prefix_ranges\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}\u{8}destination_port\0\u{4}\u{3}server_names\0\u{4}\u{2}direct_source_prefix_ranges\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -435,6 +446,7 @@ nonisolated extension EnvoyFilterChainMatch: SwiftProtobuf.Message, SwiftProtobu
       // allocates stack space for every case branch when no optimizations are
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
+      case 8: try { try decoder.decodeSingularMessageField(value: &self._destinationPort) }()
       case 11: try { try decoder.decodeRepeatedStringField(value: &self.serverNames) }()
       case 13: try { try decoder.decodeRepeatedMessageField(value: &self.directSourcePrefixRanges) }()
       default: break
@@ -443,6 +455,13 @@ nonisolated extension EnvoyFilterChainMatch: SwiftProtobuf.Message, SwiftProtobu
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._destinationPort {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
+    } }()
     if !self.serverNames.isEmpty {
       try visitor.visitRepeatedStringField(value: self.serverNames, fieldNumber: 11)
     }
@@ -453,6 +472,7 @@ nonisolated extension EnvoyFilterChainMatch: SwiftProtobuf.Message, SwiftProtobu
   }
 
   public static func ==(lhs: EnvoyFilterChainMatch, rhs: EnvoyFilterChainMatch) -> Bool {
+    if lhs._destinationPort != rhs._destinationPort {return false}
     if lhs.serverNames != rhs.serverNames {return false}
     if lhs.directSourcePrefixRanges != rhs.directSourcePrefixRanges {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}

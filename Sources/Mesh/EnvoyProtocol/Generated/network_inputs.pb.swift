@@ -40,6 +40,16 @@ public nonisolated struct EnvoyDestinationPortInput: Sendable {
   public init() {}
 }
 
+public nonisolated struct EnvoyDirectSourceIPInput: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct EnvoyServerNameInput: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -107,6 +117,25 @@ nonisolated extension EnvoyDestinationPortInput: SwiftProtobuf.Message, SwiftPro
   }
 
   public static func ==(lhs: EnvoyDestinationPortInput, rhs: EnvoyDestinationPortInput) -> Bool {
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyDirectSourceIPInput: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".DirectSourceIPInput"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    // Load everything into unknown fields
+    while try decoder.nextFieldNumber() != nil {}
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyDirectSourceIPInput, rhs: EnvoyDirectSourceIPInput) -> Bool {
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

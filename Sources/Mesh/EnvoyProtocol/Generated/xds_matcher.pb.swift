@@ -30,6 +30,14 @@ public nonisolated struct EnvoyMatcher: @unchecked Sendable {
     set {_uniqueStorage()._matcherType = newValue}
   }
 
+  public var matcherList: EnvoyMatcher.MatcherList {
+    get {
+      if case .matcherList(let v)? = _storage._matcherType {return v}
+      return EnvoyMatcher.MatcherList()
+    }
+    set {_uniqueStorage()._matcherType = .matcherList(newValue)}
+  }
+
   public var matcherTree: EnvoyMatcher.MatcherTree {
     get {
       if case .matcherTree(let v)? = _storage._matcherType {return v}
@@ -50,6 +58,7 @@ public nonisolated struct EnvoyMatcher: @unchecked Sendable {
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_MatcherType: Equatable, Sendable {
+    case matcherList(EnvoyMatcher.MatcherList)
     case matcherTree(EnvoyMatcher.MatcherTree)
 
   }
@@ -117,10 +126,19 @@ public nonisolated struct EnvoyMatcher: @unchecked Sendable {
       set {treeType = .exactMatchMap(newValue)}
     }
 
+    public var customMatch: EnvoyXdsTypedExtensionConfig {
+      get {
+        if case .customMatch(let v)? = treeType {return v}
+        return EnvoyXdsTypedExtensionConfig()
+      }
+      set {treeType = .customMatch(newValue)}
+    }
+
     public var unknownFields = SwiftProtobuf.UnknownStorage()
 
     public nonisolated enum OneOf_TreeType: Equatable, Sendable {
       case exactMatchMap(EnvoyMatcher.MatcherTree.MatchMap)
+      case customMatch(EnvoyXdsTypedExtensionConfig)
 
     }
 
@@ -141,9 +159,148 @@ public nonisolated struct EnvoyMatcher: @unchecked Sendable {
     fileprivate var _input: EnvoyXdsTypedExtensionConfig? = nil
   }
 
+  public nonisolated struct MatcherList: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    public var matchers: [EnvoyMatcher.MatcherList.FieldMatcher] = []
+
+    public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    public nonisolated struct Predicate: Sendable {
+      // SwiftProtobuf.Message conformance is added in an extension below. See the
+      // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+      // methods supported on all messages.
+
+      public var matchType: EnvoyMatcher.MatcherList.Predicate.OneOf_MatchType? = nil
+
+      public var singlePredicate: EnvoyMatcher.MatcherList.Predicate.SinglePredicate {
+        get {
+          if case .singlePredicate(let v)? = matchType {return v}
+          return EnvoyMatcher.MatcherList.Predicate.SinglePredicate()
+        }
+        set {matchType = .singlePredicate(newValue)}
+      }
+
+      public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+      public nonisolated enum OneOf_MatchType: Equatable, Sendable {
+        case singlePredicate(EnvoyMatcher.MatcherList.Predicate.SinglePredicate)
+
+      }
+
+      public nonisolated struct SinglePredicate: Sendable {
+        // SwiftProtobuf.Message conformance is added in an extension below. See the
+        // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+        // methods supported on all messages.
+
+        public var input: EnvoyXdsTypedExtensionConfig {
+          get {_input ?? EnvoyXdsTypedExtensionConfig()}
+          set {_input = newValue}
+        }
+        /// Returns true if `input` has been explicitly set.
+        public var hasInput: Bool {self._input != nil}
+        /// Clears the value of `input`. Subsequent reads from it will return its default value.
+        public mutating func clearInput() {self._input = nil}
+
+        public var matcher: EnvoyMatcher.MatcherList.Predicate.SinglePredicate.OneOf_Matcher? = nil
+
+        public var valueMatch: EnvoyXdsStringMatcher {
+          get {
+            if case .valueMatch(let v)? = matcher {return v}
+            return EnvoyXdsStringMatcher()
+          }
+          set {matcher = .valueMatch(newValue)}
+        }
+
+        public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+        public nonisolated enum OneOf_Matcher: Equatable, Sendable {
+          case valueMatch(EnvoyXdsStringMatcher)
+
+        }
+
+        public init() {}
+
+        fileprivate var _input: EnvoyXdsTypedExtensionConfig? = nil
+      }
+
+      public init() {}
+    }
+
+    public nonisolated struct FieldMatcher: Sendable {
+      // SwiftProtobuf.Message conformance is added in an extension below. See the
+      // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+      // methods supported on all messages.
+
+      public var predicate: EnvoyMatcher.MatcherList.Predicate {
+        get {_predicate ?? EnvoyMatcher.MatcherList.Predicate()}
+        set {_predicate = newValue}
+      }
+      /// Returns true if `predicate` has been explicitly set.
+      public var hasPredicate: Bool {self._predicate != nil}
+      /// Clears the value of `predicate`. Subsequent reads from it will return its default value.
+      public mutating func clearPredicate() {self._predicate = nil}
+
+      public var onMatch: EnvoyMatcher.OnMatch {
+        get {_onMatch ?? EnvoyMatcher.OnMatch()}
+        set {_onMatch = newValue}
+      }
+      /// Returns true if `onMatch` has been explicitly set.
+      public var hasOnMatch: Bool {self._onMatch != nil}
+      /// Clears the value of `onMatch`. Subsequent reads from it will return its default value.
+      public mutating func clearOnMatch() {self._onMatch = nil}
+
+      public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+      public init() {}
+
+      fileprivate var _predicate: EnvoyMatcher.MatcherList.Predicate? = nil
+      fileprivate var _onMatch: EnvoyMatcher.OnMatch? = nil
+    }
+
+    public init() {}
+  }
+
   public init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+public nonisolated struct EnvoyIPMatcher: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var rangeMatchers: [EnvoyIPMatcher.IPRangeMatcher] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public nonisolated struct IPRangeMatcher: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    public var ranges: [EnvoyXdsCidrRange] = []
+
+    public var onMatch: EnvoyMatcher.OnMatch {
+      get {_onMatch ?? EnvoyMatcher.OnMatch()}
+      set {_onMatch = newValue}
+    }
+    /// Returns true if `onMatch` has been explicitly set.
+    public var hasOnMatch: Bool {self._onMatch != nil}
+    /// Clears the value of `onMatch`. Subsequent reads from it will return its default value.
+    public mutating func clearOnMatch() {self._onMatch = nil}
+
+    public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    public init() {}
+
+    fileprivate var _onMatch: EnvoyMatcher.OnMatch? = nil
+  }
+
+  public init() {}
 }
 
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
@@ -152,7 +309,7 @@ fileprivate nonisolated let _protobuf_package = "xds.type.matcher.v3"
 
 nonisolated extension EnvoyMatcher: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Matcher"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}\u{2}matcher_tree\0\u{3}on_no_match\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}matcher_list\0\u{3}matcher_tree\0\u{3}on_no_match\0")
 
   fileprivate class _StorageClass {
     var _matcherType: EnvoyMatcher.OneOf_MatcherType?
@@ -187,6 +344,19 @@ nonisolated extension EnvoyMatcher: SwiftProtobuf.Message, SwiftProtobuf._Messag
         // allocates stack space for every case branch when no optimizations are
         // enabled. https://github.com/apple/swift-protobuf/issues/1034
         switch fieldNumber {
+        case 1: try {
+          var v: EnvoyMatcher.MatcherList?
+          var hadOneofValue = false
+          if let current = _storage._matcherType {
+            hadOneofValue = true
+            if case .matcherList(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._matcherType = .matcherList(v)
+          }
+        }()
         case 2: try {
           var v: EnvoyMatcher.MatcherTree?
           var hadOneofValue = false
@@ -213,9 +383,17 @@ nonisolated extension EnvoyMatcher: SwiftProtobuf.Message, SwiftProtobuf._Messag
       // allocates stack space for every if/case branch local when no optimizations
       // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
       // https://github.com/apple/swift-protobuf/issues/1182
-      try { if case .matcherTree(let v)? = _storage._matcherType {
+      switch _storage._matcherType {
+      case .matcherList?: try {
+        guard case .matcherList(let v)? = _storage._matcherType else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+      }()
+      case .matcherTree?: try {
+        guard case .matcherTree(let v)? = _storage._matcherType else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
-      } }()
+      }()
+      case nil: break
+      }
       try { if let v = _storage._onNoMatch {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
       } }()
@@ -344,7 +522,7 @@ nonisolated extension EnvoyMatcher.OnMatch: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension EnvoyMatcher.MatcherTree: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = EnvoyMatcher.protoMessageName + ".MatcherTree"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}input\0\u{3}exact_match_map\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}input\0\u{3}exact_match_map\0\u{4}\u{2}custom_match\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -366,6 +544,19 @@ nonisolated extension EnvoyMatcher.MatcherTree: SwiftProtobuf.Message, SwiftProt
           self.treeType = .exactMatchMap(v)
         }
       }()
+      case 4: try {
+        var v: EnvoyXdsTypedExtensionConfig?
+        var hadOneofValue = false
+        if let current = self.treeType {
+          hadOneofValue = true
+          if case .customMatch(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.treeType = .customMatch(v)
+        }
+      }()
       default: break
       }
     }
@@ -379,9 +570,17 @@ nonisolated extension EnvoyMatcher.MatcherTree: SwiftProtobuf.Message, SwiftProt
     try { if let v = self._input {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
     } }()
-    try { if case .exactMatchMap(let v)? = self.treeType {
+    switch self.treeType {
+    case .exactMatchMap?: try {
+      guard case .exactMatchMap(let v)? = self.treeType else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
-    } }()
+    }()
+    case .customMatch?: try {
+      guard case .customMatch(let v)? = self.treeType else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    }()
+    case nil: break
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -418,6 +617,241 @@ nonisolated extension EnvoyMatcher.MatcherTree.MatchMap: SwiftProtobuf.Message, 
 
   public static func ==(lhs: EnvoyMatcher.MatcherTree.MatchMap, rhs: EnvoyMatcher.MatcherTree.MatchMap) -> Bool {
     if lhs.map != rhs.map {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyMatcher.MatcherList: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = EnvoyMatcher.protoMessageName + ".MatcherList"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}matchers\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.matchers) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.matchers.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.matchers, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyMatcher.MatcherList, rhs: EnvoyMatcher.MatcherList) -> Bool {
+    if lhs.matchers != rhs.matchers {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyMatcher.MatcherList.Predicate: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = EnvoyMatcher.MatcherList.protoMessageName + ".Predicate"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}single_predicate\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try {
+        var v: EnvoyMatcher.MatcherList.Predicate.SinglePredicate?
+        var hadOneofValue = false
+        if let current = self.matchType {
+          hadOneofValue = true
+          if case .singlePredicate(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.matchType = .singlePredicate(v)
+        }
+      }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if case .singlePredicate(let v)? = self.matchType {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyMatcher.MatcherList.Predicate, rhs: EnvoyMatcher.MatcherList.Predicate) -> Bool {
+    if lhs.matchType != rhs.matchType {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyMatcher.MatcherList.Predicate.SinglePredicate: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = EnvoyMatcher.MatcherList.Predicate.protoMessageName + ".SinglePredicate"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}input\0\u{3}value_match\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._input) }()
+      case 2: try {
+        var v: EnvoyXdsStringMatcher?
+        var hadOneofValue = false
+        if let current = self.matcher {
+          hadOneofValue = true
+          if case .valueMatch(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.matcher = .valueMatch(v)
+        }
+      }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._input {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    try { if case .valueMatch(let v)? = self.matcher {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyMatcher.MatcherList.Predicate.SinglePredicate, rhs: EnvoyMatcher.MatcherList.Predicate.SinglePredicate) -> Bool {
+    if lhs._input != rhs._input {return false}
+    if lhs.matcher != rhs.matcher {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyMatcher.MatcherList.FieldMatcher: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = EnvoyMatcher.MatcherList.protoMessageName + ".FieldMatcher"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}predicate\0\u{3}on_match\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._predicate) }()
+      case 2: try { try decoder.decodeSingularMessageField(value: &self._onMatch) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._predicate {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    try { if let v = self._onMatch {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyMatcher.MatcherList.FieldMatcher, rhs: EnvoyMatcher.MatcherList.FieldMatcher) -> Bool {
+    if lhs._predicate != rhs._predicate {return false}
+    if lhs._onMatch != rhs._onMatch {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyIPMatcher: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".IPMatcher"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}range_matchers\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.rangeMatchers) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.rangeMatchers.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.rangeMatchers, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyIPMatcher, rhs: EnvoyIPMatcher) -> Bool {
+    if lhs.rangeMatchers != rhs.rangeMatchers {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyIPMatcher.IPRangeMatcher: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = EnvoyIPMatcher.protoMessageName + ".IPRangeMatcher"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}ranges\0\u{3}on_match\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.ranges) }()
+      case 2: try { try decoder.decodeSingularMessageField(value: &self._onMatch) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.ranges.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.ranges, fieldNumber: 1)
+    }
+    try { if let v = self._onMatch {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyIPMatcher.IPRangeMatcher, rhs: EnvoyIPMatcher.IPRangeMatcher) -> Bool {
+    if lhs.ranges != rhs.ranges {return false}
+    if lhs._onMatch != rhs._onMatch {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

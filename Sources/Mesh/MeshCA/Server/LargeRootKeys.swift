@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import MeshPolicy
 import Registry
 
 extension MeshAuthorityState {
@@ -14,6 +15,12 @@ extension MeshAuthorityState {
 }
 
 extension DocumentStore {
+    /// Raises the feature level as far as the config entries and the CA in Consul's rows need it.
+    public func prepareServers(forImported rows: Registry) async throws(ClusterError) {
+        if rows.needsExtensionsLevel { try await self.prepareServers(for: ConfigEntry.extensionsLevel) }
+        try await self.prepareServers(forRootIn: rows)
+    }
+
     /// Raises the feature level if the mesh's CA in these imported rows needs that. Fails while older servers are members.
     public func prepareServers(forRootIn rows: Registry) async throws(ClusterError) {
         guard let document = rows.document(MeshAuthorityState.kind, MeshAuthorityState.name).value else { return }

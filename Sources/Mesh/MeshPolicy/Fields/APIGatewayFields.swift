@@ -14,7 +14,7 @@ extension ConfigEntry.Kind {
             "Listeners", EntryField.text("Name", "Hostname"), EntryField.integers("Port").always.checked(.port),
             EntryField.text("Protocol").always.checked(.oneOf(["http", "tcp"]), .required),
             EntryField.object(
-                "TLS", certificates, sds.checked(.notOffered("name the certificates instead")),
+                "TLS", certificates, sds,
                 EntryField.text("MinVersion", "MaxVersion").checked(.tlsVersion), EntryField.texts("CipherSuites")),
             EntryField.object("Override", jwt),
             EntryField.object("Default", jwt)
@@ -91,6 +91,7 @@ extension EntryChecks {
                     listener.isHTTP || !fields.object(name).has("JWT"), "\(path)\(name).JWT", "needs the protocol http")
             }
             self.gatewayTLS(fields.object("TLS"), listener, at: path + "TLS.")
+            self.sds(listener.servedCertificate, of: fields, at: path)
             guard var known = ports[listener.port] else {
                 ports[listener.port] = (listener.isHTTP, listener.usesTLS, [listener.host])
                 continue
@@ -208,7 +209,7 @@ extension UnusedSettings {
             let (path, listener) = ("Listeners[\(place)].", GatewayListener(fields))
             self.note(!listener.isHTTP && listener.host != "*", path + "Hostname", "it needs the protocol http")
             self.note(
-                listener.usesTLS && listener.certificates.isEmpty, path + "TLS",
+                listener.lacksCertificate, path + "TLS",
                 "it names no Certificates, so the port stays closed")
             self.note(
                 listener.tls.minimum == .v1_3 && !listener.tls.cipherSuites.isEmpty, path + "TLS.CipherSuites",

@@ -7,7 +7,7 @@ extension ConfigEntry.Kind {
     static let serviceDefaultsFields: [EntryField] = [
         EntryField.text("Protocol").always,
         mode, transparentProxy, mutualTLSMode, meshGateway.always, expose.always,
-        EntryField.text("ExternalSNI"),
+        EntryField.text("ExternalSNI").checked(.text { DiscoveryChain.Target.problem(ofServerName: $0) }),
         EntryField.object(
             "UpstreamConfig", EntryField.list("Overrides", EntryField.text("Name").checked(.required), upstream),
             EntryField.object(

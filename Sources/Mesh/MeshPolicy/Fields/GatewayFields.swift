@@ -6,10 +6,8 @@ import Units
 extension ConfigEntry.Kind {
     static let sds = EntryField.object("SDS", EntryField.text("ClusterName", "CertResource"))
 
-    private static let ownCertificate = FieldRule.notOffered("gateways show their own certificate")
-
     private static let ingressTLS = EntryField.object(
-        "TLS", EntryField.flags("Enabled").always, sds.checked(ownCertificate), tlsRange)
+        "TLS", EntryField.flags("Enabled").always, sds, tlsRange)
 
     static let ingressFields: [EntryField] = [
         ingressTLS.always,
@@ -19,7 +17,7 @@ extension ConfigEntry.Kind {
             ingressTLS,
             EntryField.list(
                 "Services", EntryField.text("Name").always, EntryField.texts("Hosts").always,
-                EntryField.object("TLS", sds).checked(ownCertificate), headerChanges("RequestHeaders"),
+                EntryField.object("TLS", sds), headerChanges("RequestHeaders"),
                 headerChanges("ResponseHeaders"),
                 limits, passiveHealthCheck
             ).always
@@ -80,6 +78,22 @@ extension EntryChecks {
                 "protocol must be 'tcp', 'http', 'http2', or 'grpc'. '\(text)' is an unsupported protocol")
             self.tls(listener.object("TLS"), at: path + "TLS.")
             self.services(of: listener, isHTTP: text != "tcp", port, at: path)
+            self.sds(of: listener, in: fields, at: path)
+        }
+    }
+
+    private mutating func sds(of listener: EntryFields, in gateway: EntryFields, at path: String) {
+        let (services, own): ([EntryFields], ServedCertificate?) = (listener.list("Services"), .init(listener, gateway))
+        // A listener may name only the cluster, for its services or for the gateway's certificate.
+        if own?.cluster == "" || own == nil && !services.contains(where: \.namesSDS) {
+            self.sds(own, of: listener, at: listener.namesSDS ? path : "")
+        }
+        for (place, service) in services.enumerated() where service.namesSDS {
+            let (path, hosts): (String, [String]) = ("\(path)Services[\(place)].", service.texts("Hosts"))
+            self.sds(ServedCertificate(service, listener, gateway), of: service, at: path)
+            self.demand(
+                !hosts.isEmpty && !hosts.contains("*"), path + "TLS.SDS",
+                "needs Hosts other than \"*\": the client's server name selects the certificate")
         }
     }
 
@@ -177,14 +191,20 @@ extension UnusedSettings {
     mutating func ingress(_ fields: EntryFields) {
         let (tls, listeners) = (fields.object("TLS"), fields.list("Listeners"))
         let (range, noTLS) = (["TLSMinVersion", "TLSMaxVersion", "CipherSuites"], "TLS is not Enabled")
-        if !tls.flag("Enabled"), !listeners.contains(where: { $0.object("TLS").flag("Enabled") }) {
+        let usesSDS: (EntryFields) -> Bool = {
+            ServedCertificate($0, fields) != nil || $0.list("Services").contains(where: \.namesSDS)
+        }
+        if !listeners.contains(where: usesSDS) {
+            self.note(["SDS"], of: tls, at: "TLS.", "no listener has a CertResource")
+        }
+        if !tls.flag("Enabled"), !listeners.contains(where: { $0.object("TLS").flag("Enabled") || usesSDS($0) }) {
             self.note(range, of: tls, at: "TLS.", noTLS)
         }
         let limits = ["MaxConnections", "MaxPendingRequests", "MaxConcurrentRequests", "PassiveHealthCheck"]
         var first: [String: EntryFields] = [:]
         for (place, listener) in listeners.enumerated() {
             let path = "Listeners[\(place)]."
-            if !tls.flag("Enabled"), !listener.object("TLS").flag("Enabled") {
+            if !tls.flag("Enabled"), !listener.object("TLS").flag("Enabled"), !usesSDS(listener) {
                 self.note(range, of: listener.object("TLS"), at: path + "TLS.", noTLS)
             }
             for (place, service) in listener.list("Services").enumerated() {

@@ -3,7 +3,7 @@
 extension ConfigEntry.Kind {
     static let meshFields: [EntryField] = [
         EntryField.object("TransparentProxy", EntryField.flags("MeshDestinationsOnly")).always,
-        EntryField.flags("AllowEnablingPermissiveMutualTLS").checked(.notOffered("mutual TLS is always demanded")),
+        EntryField.flags("AllowEnablingPermissiveMutualTLS"),
         EntryField.flags("ValidateClusters"),
         EntryField.object("TLS", EntryField.object("Incoming", tlsRange), EntryField.object("Outgoing", tlsRange)),
         EntryField.object(

@@ -8,8 +8,9 @@ public struct APIGateway: Sendable, Equatable {
     public struct Port: Sendable, Equatable {
         public var number: Int
         public var usage: Usage
-        /// Empty if clients use no TLS. The client's server name decides which one it sees.
+        /// Both are empty if clients use no TLS. The client's server name decides which one it sees.
         public var certificates: [CertificateReference]
+        public var servedCertificates: [ServedCertificate]
         public var tls: TLSParameters
 
         /// The tokens that some requests must carry.
@@ -95,13 +96,18 @@ extension Registry {
             for missing in sharing.flatMap(\.certificates) where self.certificate(missing) == nil {
                 problems.append("port \(number) needs the \(missing.kind) \(quote(missing.name)): write that entry")
             }
+            var seen: Set<ServedCertificate> = []
+            let served: [ServedCertificate] = sharing.compactMap(\.servedCertificate).filter {
+                seen.insert($0).inserted
+            }
             // Without its certificates, a listener with TLS would speak plain text.
-            if sharing.contains(where: \.usesTLS) && certificates.isEmpty {
+            if sharing.contains(where: \.usesTLS) && certificates.isEmpty && served.isEmpty {
                 problems.append("port \(number) stays closed: it has TLS, but no certificate")
                 return nil
             }
             problems += sharing.problems(of: entry.name, requests, connections)
-            return APIGateway.Port(number: number, usage: usage, certificates: certificates, tls: first.tls)
+            return APIGateway.Port(
+                number: number, usage: usage, certificates: certificates, servedCertificates: served, tls: first.tls)
         }
         return APIGateway(name: entry.name, ports: ports, problems: problems)
     }
@@ -137,10 +143,13 @@ public struct GatewayListener {
     public var usesTLS: Bool
     var tls: TLSParameters
     var certificates: [(kind: String, name: String)]
+    var servedCertificate: ServedCertificate?
     /// Replaces the tokens that rules demand.
     var override: TokenRequirement?
     /// For rules that demand none.
     var `default`: TokenRequirement?
+
+    var lacksCertificate: Bool { self.usesTLS && self.certificates.isEmpty && self.servedCertificate == nil }
 
     init(_ fields: EntryFields) {
         self.name = fields.text("Name")
@@ -155,6 +164,7 @@ public struct GatewayListener {
         self.tls.maximum = TLSParameters.Version(rawValue: tls.text("MaxVersion"))
         self.tls.cipherSuites = tls.texts("CipherSuites").compactMap { CipherSuite(rawValue: $0) }
         self.certificates = tls.list("Certificates").map { ($0.text("Kind"), $0.text("Name")) }
+        self.servedCertificate = ServedCertificate(fields)
         self.override = TokenRequirement(fields.object("Override"))
         self.default = TokenRequirement(fields.object("Default"))
     }

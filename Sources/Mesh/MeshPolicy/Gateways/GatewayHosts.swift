@@ -8,10 +8,25 @@ extension [GatewayListener] {
     func hosts(of gateway: String, _ routes: [HTTPRoute], _ problems: inout [String]) -> [APIGateway.Host] {
         var all: [String: [APIGateway.Route]] = [:]
         var byListener: [String: [String: [APIGateway.Route]]] = [:]
+        let listeners: [String: GatewayListener] = Dictionary(self.map { ($0.host, $0) }) { first, _ in first }
+        let bound: [String: [String: [APIGateway.Route]]] = listeners.mapValues { $0.routesByHost(of: gateway, routes) }
         for listener in self {
-            let own: [String: [APIGateway.Route]] = listener.routesByHost(of: gateway, routes)
+            var own: [String: [APIGateway.Route]] = bound[listener.host] ?? [:]
+            for host in own.keys.sorted() {
+                let nearest: GatewayListener? = ([host] + wildcards(including: host)).compactMap { listeners[$0] }.first
+                guard let nearest, nearest.host != listener.host, nearest.demandsToken else { continue }
+                own[host] = nil
+                if (bound[nearest.host]?[host]?.count ?? 0) >= (bound[listener.host]?[host]?.count ?? 0) { continue }
+                problems.append(
+                    "\(quote(host)) belongs to the listener \(quote(nearest.name)), which demands a JWT: "
+                        + "bind its routes to that one")
+            }
             all.merge(own, uniquingKeysWith: +)
             byListener[listener.host] = own.mapValues(\.mostExactFirst)
+        }
+        // Without a host of its own, a listener's requests would go to a wider one.
+        for listener in self where listener.demandsToken && listener.host != "*" && all[listener.host] == nil {
+            if wildcards(including: listener.host).contains(where: { all[$0] != nil }) { all[listener.host] = [] }
         }
         var hosts: [APIGateway.Host] = all.sorted { $0.key < $1.key }
             .map { APIGateway.Host(name: $0.key, routes: $0.value.mostExactFirst) }
@@ -41,6 +56,9 @@ private func wildcards(including host: String) -> [String] {
 }
 
 extension GatewayListener {
+    /// No wider listener serves the hosts of such a one.
+    fileprivate var demandsToken: Bool { self.override != nil || self.default != nil }
+
     fileprivate func routesByHost(of gateway: String, _ routes: [HTTPRoute]) -> [String: [APIGateway.Route]] {
         var hosts: [String: [APIGateway.Route]] = [:]
         for route in routes where route.parents.includes(self, of: gateway) {

@@ -37,7 +37,7 @@ extension Registry {
             let missing = listener.certificates.first { kind, name in
                 ConfigEntry.Kind(rawValue: kind).flatMap { self.configEntry($0, name).value } == nil
             }
-            if missing != nil || listener.usesTLS && listener.certificates.isEmpty {
+            if missing != nil || listener.lacksCertificate {
                 areValid = false
                 details.append(
                     GatewayCondition(

@@ -6,7 +6,7 @@ extension IngressGateway {
     ///
     /// - Parameter domain: the domain of the mesh's DNS names, for example `consul`.
     public func certificateNames(datacenter: String, domain: String) -> [String] {
-        let listeners = self.listeners.filter(\.usesTLS)
+        let listeners = self.listeners.filter { $0.usesTLS && $0.certificate == nil }
         if listeners.isEmpty { return [] }
         let own = ["*.ingress.\(domain)", "*.ingress.\(datacenter).\(domain)"]
         var (names, known): ([String], Set<String>) = ([], [])

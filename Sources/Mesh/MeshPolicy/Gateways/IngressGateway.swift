@@ -4,10 +4,12 @@ public struct IngressGateway: Sendable, Equatable {
         public var port: Int
         /// A TCP listener has exactly one service.
         public var `protocol`: ServiceProtocol
-        /// True when clients must use TLS. The gateway presents its own leaf certificate.
+        /// True when clients must use TLS.
         public var usesTLS: Bool
         public var tls: TLSParameters
         public var services: [Service]
+        /// Nil if the gateway presents its own leaf certificate.
+        public var certificate: ServedCertificate?
     }
 
     public struct Service: Sendable, Equatable {
@@ -19,6 +21,8 @@ public struct IngressGateway: Sendable, Equatable {
         public var responseHeaders: HeaderChanges
         public var limits: ConnectionLimits
         public var passiveHealthCheck: PassiveHealthCheck?
+        /// For clients whose server name is one of the hosts. Only they reach the service then.
+        public var certificate: ServedCertificate?
     }
 
     public struct HeaderChanges: Sendable, Equatable {
@@ -46,13 +50,19 @@ extension IngressGateway {
             name: entry.name,
             listeners: entry.fields.list("Listeners").map { listener in
                 let own = listener.object("TLS")
+                let certificate: ServedCertificate? = ServedCertificate(listener, entry.fields)
+                let services: [Service] = listener.list("Services").map { fields in
+                    var service = Service(fields, defaults)
+                    if fields.namesSDS { service.certificate = ServedCertificate(fields, listener, entry.fields) }
+                    return service
+                }
                 return Listener(
                     port: listener.integer("Port") ?? 0,
                     protocol: ServiceProtocol(rawValue: listener.text("Protocol")) ?? .tcp,
                     // A listener can enable TLS when the gateway does not, but it can't disable the gateway's TLS.
-                    usesTLS: tls.flag("Enabled") || own.flag("Enabled"),
+                    usesTLS: tls.flag("Enabled") || own.flag("Enabled") || certificate != nil,
                     tls: TLSParameters(own).over(TLSParameters(tls)),
-                    services: listener.list("Services").map { Service($0, defaults) })
+                    services: services, certificate: certificate)
             })
     }
 }

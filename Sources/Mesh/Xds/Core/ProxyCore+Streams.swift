@@ -137,6 +137,9 @@ extension ProxyCore {
             self.log(self.proxies[id]?.lookups.update(report, services, sent: sent, at: now) ?? [], ["proxy": id])
             return self.finish()
         }
+        if let counts = report.counts[MeshName.permissive] {
+            self.direct(.count(counts, TrafficPair(plainTo: snapshot.identity.service.asciiLowercased)))
+        }
         for cluster in snapshot.clusters {
             // Envoy counts for a whole cluster. So calls that fail over count for the target that they were meant for.
             guard let target = cluster.targets.first else { continue }

@@ -18,7 +18,7 @@ extension ProxySnapshot {
             set.insert(.route, try EncodedResource(name, route, clusters: leadsTo))
             if leadsTo.contains(MeshName.nowhere) { set.insert(.cluster, try .nowhere()) }
             clusters = leadsTo
-            let filters: [EnvoyHttpFilter] = try self.tokenFilters(port.tokens)
+            let filters: [EnvoyHttpFilter] = try self.tokenFilters(port.tokens, route: name, &set)
             chain.filters = [try self.edgeRequests(route: name, filters)]
             trusted = try self.edgeRequests(route: name, filters, hops: self.edgeSettings.trustedHops)
         case .connections(let service):
@@ -27,12 +27,14 @@ extension ProxySnapshot {
             clusters = [cluster.name]
             chain.filters = [try self.connections(MeshName.upstreamStatistics(upstream), to: cluster)]
         }
-        if !port.certificates.isEmpty {
+        let certificates: [EnvoySdsSecretConfig] =
+            port.certificates.map { EnvoySdsSecretConfig(MeshName.certificate($0)) }
+            + port.servedCertificates.map { EnvoySdsSecretConfig($0) }
+        if !certificates.isEmpty {
             chain.transportSocket = try EnvoyTransportSocket(
-                EnvoyDownstreamTlsContext(
-                    fromOutside: port.tls, protocol: spoken, leaves: port.certificates.map(MeshName.certificate)))
+                EnvoyDownstreamTlsContext(fromOutside: port.tls, protocol: spoken, leaves: certificates))
         }
-        let listener: EnvoyListener = try self.edge(spoken, at: address, port.number, chain, trusted: trusted)
+        let listener: EnvoyListener = try self.edge(spoken, at: address, port.number, [(chain, trusted)])
         set.insert(.listener, try EncodedResource(listener.name, listener, clusters: clusters))
     }
 
@@ -57,7 +59,7 @@ extension ProxySnapshot {
                 clusters.formUnion(route.legs.map(\.cluster))
                 var messages = try route.messages(crossing)
                 if let token = written.token {
-                    let settings = try self.tokenSettings(token)
+                    let settings = try self.tokenSettings(token, route: name)
                     for place in messages.indices { messages[place].typedPerFilterConfig = settings }
                 }
                 host.routes += messages

@@ -7,15 +7,6 @@ extension ProxySnapshot {
     var accessLog: [EnvoyAccessLog] {
         get throws { self.settings.accessLogs.isEnabled ? [try self.settings.accessLogs.message] : [] }
     }
-
-    /// Writes a log line for each connection that matches no filter chain, because no other log shows it.
-    func addAccessLog(to listener: inout EnvoyListener) throws {
-        let logs = self.settings.accessLogs
-        guard logs.isEnabled, !logs.leavesOutListener else { return }
-        var message = try logs.message
-        message.filter.responseFlagFilter.flags = ["NR"]
-        listener.accessLog = [message]
-    }
 }
 
 extension AccessLogs {

@@ -243,15 +243,8 @@ extension ProxySnapshot {
     /// Adds the rules for connections to a service as a resource, and returns the filter that names it: see `ConnectionGate`.
     /// Envoy opens no filter chain without its resource, and closes new connections if that is removed.
     func gate(of service: String, _ rules: DestinationRules, _ set: inout ResourceSet) throws -> EnvoyFilter {
-        var settings: EnvoyTypedExtensionConfig = EnvoyTypedExtensionConfig()
-        settings.name = "intentions:\(service):\(self.gateMarks[service] ?? ConnectionGate(rules, after: nil).mark)"
-        settings.typedConfig = try Google_Protobuf_Any(
-            encoding: EnvoyNetworkRBAC(rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: false)))
-        set.insert(.filter, try EncodedResource(settings.name, settings))
-        var filter: EnvoyFilter = EnvoyFilter()
-        filter.name = settings.name
-        filter.configDiscovery.configSource = .stream
-        filter.configDiscovery.typeUrls = [settings.typedConfig.typeURL]
-        return filter
+        let mark: String = self.gateMarks[service] ?? ConnectionGate(rules, after: nil).mark
+        let content = EnvoyNetworkRBAC(rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: false))
+        return try EnvoyFilter("\(MeshName.gatePrefix)\(service):\(mark)", content, discoveredIn: &set)
     }
 }

@@ -48,6 +48,7 @@ extension ProxySnapshot {
         locality.lbEndpoints = [endpoint]
         cluster.loadAssignment.clusterName = name
         cluster.loadAssignment.endpoints = [locality]
+        if !`protocol`.isHTTP { cluster.refuseWhileDead() }
         try cluster.speak(`protocol`)
         return cluster
     }
@@ -60,6 +61,22 @@ extension ProxySnapshot {
 }
 
 extension EnvoyCluster {
+    /// A caller notices only those failures of a connection that come before the end of the TLS handshake. While the service is
+    /// ejected, its sidecar closes connections before the handshake, and so callers try another instance.
+    fileprivate mutating func refuseWhileDead() {
+        let pause = Google_Protobuf_Duration(.milliseconds(250))
+        self.outlierDetection.consecutive5Xx = 1
+        self.outlierDetection.maxEjectionPercent = 100
+        self.outlierDetection.interval = pause
+        self.outlierDetection.baseEjectionTime = pause
+        self.outlierDetection.maxEjectionTime = pause
+        self.commonLbConfig.healthyPanicThreshold.value = 0
+        self.ejectAtOnce()
+    }
+
+    /// By default, Envoy applies ejections and their ends only once a second.
+    private mutating func ejectAtOnce() { self.commonLbConfig.updateMergeWindow = Google_Protobuf_Duration() }
+
     fileprivate mutating func detectOutliers(_ settings: MeshCluster) {
         self.outlierDetection = EnvoyOutlierDetection(settings.settings.passiveHealthCheck)
         // Only ejected instances may be left after the others have gone. Envoy's panic mode then uses them again. Envoy never
@@ -68,6 +85,7 @@ extension EnvoyCluster {
             self.outlierDetection.maxEjectionPercent.value < 100 ? ProxyDefaults.panicPercent : 0
         // The attempts of a connection leave a zone only when all its instances are ejected.
         let ejectsZones: Bool = settings.prefersNearby && !settings.protocol.isHTTP
+        if ejectsZones { self.ejectAtOnce() }
         if settings.settings.passiveHealthCheck == nil, !ejectsZones { self.outlierDetection.tolerateRestarts() }
         if self.outlierDetection.hasMaxEjectionPercent { return }
         self.outlierDetection.maxEjectionPercent.value =

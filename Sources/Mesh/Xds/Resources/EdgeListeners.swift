@@ -10,37 +10,38 @@ extension ProxySnapshot {
         EdgeSettings(registration: self.registration.config, defaults: self.settings.proxyConfig)
     }
 
-    /// - Parameter trusted: replaces the filter of `chain` for trusted proxies. Nil if they get the same.
-    func edge(
-        _ protocol: ServiceProtocol, at address: String, _ port: Int, _ chain: EnvoyFilterChain, trusted: EnvoyFilter?
-    ) throws -> EnvoyListener {
+    /// `trusted` replaces the filter of the chain for trusted proxies. It is nil if they get the same.
+    typealias EdgeChain = (chain: EnvoyFilterChain, trusted: EnvoyFilter?)
+
+    /// - Parameter chains: all but one have server names.
+    func edge(_ protocol: ServiceProtocol, at address: String, _ port: Int, _ chains: [EdgeChain]) throws
+        -> EnvoyListener
+    {
         var listener = EnvoyListener()
         listener.name = MeshName.listener(`protocol`.rawValue, address, port)
         listener.address = self.listening(address, port)
         listener.trafficDirection = .outbound
         listener.keepAlive()
         listener.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)
-        try self.addAccessLog(to: &listener)
-        listener.filterChains = [chain]
         let settings: EdgeSettings = self.edgeSettings
-        if settings.usesProxyProtocol, settings.trustedProxies.isEmpty {
-            listener.filterChains = [try self.closedChain()]
+        for (var chain, trusted) in chains
+        where !settings.trustedProxies.isEmpty && (trusted != nil || settings.usesProxyProtocol) {
+            // The direct source is the peer of the socket, whatever a PROXY header says.
+            chain.filterChainMatch.directSourcePrefixRanges = settings.trustedProxies.map { EnvoyCidrRange($0) }
+            if let trusted { chain.filters = [trusted] }
+            listener.filterChains.append(chain)
         }
-        guard !settings.trustedProxies.isEmpty, trusted != nil || settings.usesProxyProtocol else { return listener }
-        // The direct source is the peer of the socket, whatever a PROXY header says.
-        listener.filterChains[0].filterChainMatch.directSourcePrefixRanges = settings.trustedProxies.map {
-            EnvoyCidrRange($0)
-        }
-        if let trusted { listener.filterChains[0].filters = [trusted] }
         if settings.usesProxyProtocol {
-            // Other peers could claim any address. They match no chain, so Envoy closes their connections.
             var filter = EnvoyListenerFilter()
             filter.name = "envoy.filters.listener.proxy_protocol"
             filter.typedConfig = try Google_Protobuf_Any(encoding: EnvoyProxyProtocol())
             listener.listenerFilters = [filter]
+            // Other peers could claim any address.
+            listener.filterChains.append(try self.closedChain())
         } else {
-            listener.defaultFilterChain = chain
+            listener.filterChains += chains.map(\.chain)
         }
+        if chains.count > 1 { listener.listenerFilters.append(try .serverNames()) }
         return listener
     }
 

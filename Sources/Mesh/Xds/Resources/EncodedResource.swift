@@ -3,13 +3,16 @@ import EnvoyProtocol
 import FoundationEssentials
 import SwiftProtobuf
 
-/// The resources of an ADS stream, in the order in which they are sent.
+/// The resources of an ADS stream.
 public enum ResourceType: Int, Sendable, CaseIterable, Comparable {
     case secret, cluster, endpoint, listener, route
     /// The settings of one filter (ECDS).
     case filter
 
     public static func < (left: ResourceType, right: ResourceType) -> Bool { left.rawValue < right.rawValue }
+
+    /// A route may rely on a filter, such as the one that checks its tokens.
+    static let inOrderOfSending: [ResourceType] = [.secret, .cluster, .endpoint, .listener, .filter, .route]
 
     private static let prefix = "type.googleapis.com/"
 
@@ -64,6 +67,8 @@ public struct EncodedResource: Sendable {
     /// The same resource without settings that the proxy or its machine may not allow. A client that refuses the normal
     /// form gets these in turn.
     public private(set) var plainer: [EncodedResource] = []
+    /// The chains of a listener in the form that Envoy gets.
+    var generations: ChainGenerations?
     public let message: EnvoyResource
 
     public init(_ name: String, _ content: some Message, clusters: [String] = []) throws {
@@ -84,7 +89,7 @@ public struct EncodedResource: Sendable {
         self.clusters = clusters
     }
 
-    private static func version(of bytes: Data) -> String {
+    fileprivate static func version(of bytes: Data) -> String {
         let digits = Array("0123456789abcdef".utf8)
         return String(
             decoding: SHA256.hash(bytes).bytes.prefix(16).flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] },
@@ -118,5 +123,12 @@ extension Google_Protobuf_Any {
         self.init()
         self.typeURL = "type.googleapis.com/" + type(of: message).protoMessageName
         self.value = try message.serializedBytes(options: options)
+    }
+}
+
+extension Message {
+    /// Equal for equal contents.
+    var shortHash: String {
+        get throws { String(EncodedResource.version(of: try Google_Protobuf_Any(encoding: self).value).prefix(16)) }
     }
 }

@@ -6,29 +6,28 @@ import Units
 extension ProxySnapshot {
     func addGateway(_ settings: IngressGateway.Listener, at address: String, to set: inout ResourceSet) throws {
         guard (1...65_535).contains(settings.port) else { return }
-        var chain = EnvoyFilterChain()
-        if settings.usesTLS {
-            chain.transportSocket = try EnvoyTransportSocket(
-                EnvoyDownstreamTlsContext(fromOutside: settings.tls, protocol: settings.protocol))
-        }
-        let clusters: [String]
-        var trusted: EnvoyFilter?
+        var clusters: [String] = []
+        var chains: [EdgeChain] = []
         if settings.protocol.isHTTP {
-            let name = "\(settings.port)"
-            let (route, leadsTo) = try self.gatewayRoute(name, settings)
-            clusters = leadsTo
-            set.insert(.route, try EncodedResource(name, route, clusters: clusters))
-            chain.filters = [try self.edgeRequests(route: name)]
-            trusted = try self.edgeRequests(route: name, hops: self.edgeSettings.trustedHops)
+            // A service with its own certificate has its own routes, so that no client reaches it without that certificate.
+            for service in [nil] + settings.services.filter({ $0.certificate != nil }) as [IngressGateway.Service?] {
+                let name: String = "\(settings.port)" + (service.map { "_\($0.name)" } ?? "")
+                let (route, leadsTo) = try self.gatewayRoute(name, settings, only: service)
+                clusters += leadsTo
+                set.insert(.route, try EncodedResource(name, route, clusters: leadsTo))
+                var chain = try EnvoyFilterChain(settings, service)
+                chain.filters = [try self.edgeRequests(route: name)]
+                chains.append((chain, try self.edgeRequests(route: name, hops: self.edgeSettings.trustedHops)))
+            }
         } else {
             guard let service = settings.services.first, let upstream = self.upstream(service.name),
                 let cluster = upstream.connectionCluster
             else { return }
-            clusters = [cluster.name]
+            var chain = try EnvoyFilterChain(settings, nil)
             chain.filters = [try self.connections(MeshName.upstreamStatistics(upstream), to: cluster)]
+            (clusters, chains) = ([cluster.name], [(chain, nil)])
         }
-        let listener: EnvoyListener = try self.edge(
-            settings.protocol, at: address, settings.port, chain, trusted: trusted)
+        let listener: EnvoyListener = try self.edge(settings.protocol, at: address, settings.port, chains)
         set.insert(.listener, try EncodedResource(listener.name, listener, clusters: clusters))
     }
 
@@ -36,8 +35,9 @@ extension ProxySnapshot {
 
     /// Creates a virtual host for each service. Envoy refuses the whole configuration if a domain occurs twice, so only
     /// the first service gets it.
+    /// - Parameter only: nil for all services without a certificate of their own.
     private func gatewayRoute(
-        _ name: String, _ settings: IngressGateway.Listener
+        _ name: String, _ settings: IngressGateway.Listener, only: IngressGateway.Service?
     ) throws -> (EnvoyRouteConfiguration, clusters: [String]) {
         var route = EnvoyRouteConfiguration()
         route.name = name
@@ -48,11 +48,15 @@ extension ProxySnapshot {
         var taken: Set<String> = []
         var clusters: [String] = []
         // A service that is named keeps its own settings, even if `*` stands before it.
-        let named = settings.services.filter { $0.name != Intention.anyone }
-        for service in named + settings.services.filter({ $0.name == Intention.anyone }) {
+        let services: [IngressGateway.Service] = only.map { [$0] } ?? settings.services.filter { $0.certificate == nil }
+        let apart: Set<String> = Set(settings.services.filter { $0.certificate != nil }.map(\.name.asciiLowercased))
+        let named = services.filter { $0.name != Intention.anyone }
+        for service in named + services.filter({ $0.name == Intention.anyone }) {
             let targets =
                 service.name == Intention.anyone
-                ? self.upstreams.filter { $0.protocol == settings.protocol }
+                ? self.upstreams.filter {
+                    $0.protocol == settings.protocol && !apart.contains($0.service.asciiLowercased)
+                }
                 : [self.upstream(service.name)].compactMap { $0 }
             for upstream in targets {
                 let hosts =
@@ -71,6 +75,19 @@ extension ProxySnapshot {
             }
         }
         return (route, clusters)
+    }
+}
+
+extension EnvoyFilterChain {
+    /// - Parameter service: one with its own certificate.
+    fileprivate init(_ listener: IngressGateway.Listener, _ service: IngressGateway.Service?) throws {
+        self.init()
+        if let service { self.filterChainMatch.serverNames = service.hosts.map(IngressGateway.name(ofHost:)) }
+        guard listener.usesTLS || service != nil else { return }
+        let served: ServedCertificate? = service?.certificate ?? listener.certificate
+        let leaf: EnvoySdsSecretConfig = served.map { EnvoySdsSecretConfig($0) } ?? EnvoySdsSecretConfig(MeshName.leaf)
+        self.transportSocket = try EnvoyTransportSocket(
+            EnvoyDownstreamTlsContext(fromOutside: listener.tls, protocol: listener.protocol, leaves: [leaf]))
     }
 }
 

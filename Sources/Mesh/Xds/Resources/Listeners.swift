@@ -24,7 +24,6 @@ extension ProxySnapshot {
         listener.trafficDirection = .inbound
         listener.keepAlive()
         if self.balancesInbound { listener.connectionBalanceConfig.exactBalance = .init() }
-        try self.addAccessLog(to: &listener)
         var chain = EnvoyFilterChain()
         chain.transportSocket = try EnvoyTransportSocket(
             EnvoyDownstreamTlsContext(fromMesh: self.settings.mesh.incomingTLS, protocol: spoken))
@@ -38,7 +37,7 @@ extension ProxySnapshot {
                 + [
                     try self.requests(
                         MeshName.publicListener, route: MeshName.publicListener,
-                        self.tokenFilters(rules) + [.closed()] + self.rateFilters
+                        [self.tokenFilter(rules, route: MeshName.publicListener, &set), .closed(), .rateLimits()]
                     ) { $0.inbound(self) }
                 ]
             let access: EnvoyRBAC = rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: true)
@@ -51,6 +50,7 @@ extension ProxySnapshot {
         }
         listener.filterChains = [chain]
         let ports = try self.addPorts(rules, like: chain, to: &listener, &set)
+        try self.addPlainCallers(to: &listener)
         set.insert(.listener, try EncodedResource(listener.name, listener, clusters: [MeshName.localApp] + ports))
     }
 
@@ -71,7 +71,7 @@ extension ProxySnapshot {
             ?? self.settings.protocol
     }
 
-    private var publicAddress: (String, Int) {
+    var publicAddress: (String, Int) {
         let port = self.config("bind_port")?.count.flatMap { $0 > 0 ? $0 : nil } ?? self.registration.port
         let own = self.config("bind_address")?.text.flatMap(listeningAddress)
         // Other proxies connect to the registered address, which may be a host name.
@@ -128,7 +128,6 @@ extension ProxySnapshot {
         if upstream.protocol.isHTTP {
             listener.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)
         }
-        try self.addAccessLog(to: &listener)
         listener.filterChains = [chain]
         return try EncodedResource(listener.name, listener, clusters: clusters)
     }
@@ -235,11 +234,13 @@ extension ProxySnapshot {
         return try EnvoyFilter("envoy.filters.network.http_connection_manager", manager)
     }
 
-    /// Refuses every connection.
+    /// Refuses every connection, and logs it. A log of the listener itself could not change without closing all connections.
     func closedChain() throws -> EnvoyFilterChain {
+        var proxy: ProxySnapshot = self
+        if self.settings.accessLogs.leavesOutListener { proxy.settings.accessLogs.isEnabled = false }
         var chain = EnvoyFilterChain()
         chain.name = MeshName.closed
-        chain.filters = [try .admit(EnvoyRBAC()), try self.connections(MeshName.publicListener, to: MeshName.closed)]
+        chain.filters = [try .admit(EnvoyRBAC()), try proxy.connections(MeshName.publicListener, to: MeshName.closed)]
         return chain
     }
 

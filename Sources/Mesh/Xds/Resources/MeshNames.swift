@@ -52,6 +52,18 @@ enum MeshName {
     /// The filter chain that refuses every connection.
     static let closed = "closed"
 
+    /// The filter chain for callers without a certificate.
+    static let permissive: String = "permissive_public_listener"
+
+    /// Begins the name of the filter behind a `ConnectionGate`.
+    static let gatePrefix: String = "intentions:"
+
+    /// The filter that checks the tokens for a route configuration.
+    static func tokens(route: String) -> String { "tokens:\(route)" }
+
+    /// Begins the name of each filter that restricts access. Connections that were opened without such a filter are closed.
+    static let guardPrefix: String = "guard:"
+
     /// The cluster for rules of a gateway that name no service.
     static let nowhere = "nowhere"
 

@@ -79,3 +79,19 @@ extension EnvoyHttpFilter {
         self.typedConfig = try Google_Protobuf_Any(encoding: content)
     }
 }
+
+extension EnvoyListenerFilterChainMatchPredicate {
+    /// - Parameter ports: at least one.
+    static func any(of ports: [Int]) -> Self {
+        var any = Self()
+        any.orMatch.rules = ports.map { port in
+            var range = Self()
+            range.destinationPortRange.start = Int32(clamping: port)
+            // The end is not included.
+            range.destinationPortRange.end = Int32(clamping: port + 1)
+            return range
+        }
+        // Envoy refuses a set with one rule.
+        return ports.count == 1 ? any.orMatch.rules[0] : any
+    }
+}

@@ -3,15 +3,12 @@ import MeshPolicy
 import SwiftProtobuf
 import Units
 
-extension ProxySnapshot {
-    /// The filter that counts requests. The limits themselves are in the routes, so that a new limit cuts no connection.
-    var rateFilters: [EnvoyHttpFilter] {
-        get throws {
-            if self.settings.rateLimits.isEmpty { return [] }
-            var filter = EnvoyHTTPLocalRateLimit()
-            filter.statPrefix = EnvoyHTTPLocalRateLimit.statistics
-            return [try EnvoyHttpFilter(EnvoyHTTPLocalRateLimit.name, filter)]
-        }
+extension EnvoyHttpFilter {
+    /// The filter that counts requests. The limits are in the routes, so that a new one applies to open connections.
+    static func rateLimits() throws -> EnvoyHttpFilter {
+        var filter = EnvoyHTTPLocalRateLimit()
+        filter.statPrefix = EnvoyHTTPLocalRateLimit.statistics
+        return try EnvoyHttpFilter(EnvoyHTTPLocalRateLimit.name, filter)
     }
 }
 

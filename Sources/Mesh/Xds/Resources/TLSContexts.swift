@@ -6,10 +6,19 @@ import Units
 // Both ends get their certificate and the roots over the stream. So a rotation changes no listener and closes no connection.
 
 extension EnvoySdsSecretConfig {
-    fileprivate init(_ name: String) {
+    init(_ name: String) {
         self.init()
         self.name = name
         self.sdsConfig = .stream
+    }
+
+    init(_ certificate: ServedCertificate) {
+        self.init(certificate.resource)
+        var server = EnvoyGrpcService()
+        server.envoyGrpc.clusterName = certificate.cluster
+        self.sdsConfig.apiConfigSource.apiType = .grpc
+        self.sdsConfig.apiConfigSource.transportApiVersion = .v3
+        self.sdsConfig.apiConfigSource.grpcServices = [server]
     }
 }
 
@@ -80,22 +89,22 @@ extension EnvoyDownstreamTlsContext {
     /// Clients from the mesh must present a certificate of the mesh.
     /// - Parameter leaf: the name of the secret with the certificate that clients see.
     init(fromMesh settings: TLSParameters, protocol: ServiceProtocol, leaf: String = MeshName.leaf) {
-        self.init(settings, `protocol`, leaves: [leaf])
+        self.init(settings, `protocol`, leaves: [EnvoySdsSecretConfig(leaf)])
         self.commonTlsContext.validationContextSdsSecretConfig = EnvoySdsSecretConfig(MeshName.roots)
         self.requireClientCertificate = Google_Protobuf_BoolValue(true)
     }
 
     /// Clients from outside need no certificate.
-    /// - Parameter leaves: the names of the secrets. The client's server name decides which one it sees.
-    init(fromOutside settings: TLSParameters, protocol: ServiceProtocol, leaves: [String] = [MeshName.leaf]) {
+    /// - Parameter leaves: the client's server name decides which one it sees.
+    init(fromOutside settings: TLSParameters, protocol: ServiceProtocol, leaves: [EnvoySdsSecretConfig]) {
         // The gateway translates, so browsers and gRPC clients may use HTTP/2 whatever the service speaks.
         self.init(settings, `protocol`.isHTTP ? .http2 : .tcp, leaves: leaves)
     }
 
-    private init(_ settings: TLSParameters, _ protocol: ServiceProtocol, leaves: [String]) {
+    private init(_ settings: TLSParameters, _ protocol: ServiceProtocol, leaves: [EnvoySdsSecretConfig]) {
         self.init()
         self.commonTlsContext.tlsParams = EnvoyTlsParameters(settings)
-        self.commonTlsContext.tlsCertificateSdsSecretConfigs = leaves.map { EnvoySdsSecretConfig($0) }
+        self.commonTlsContext.tlsCertificateSdsSecretConfigs = leaves
         switch `protocol` {
         case .tcp: break
         case .http: self.commonTlsContext.alpnProtocols = ["http/1.1"]

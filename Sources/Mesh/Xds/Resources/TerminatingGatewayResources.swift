@@ -18,7 +18,6 @@ extension ProxySnapshot {
         listener.keepAlive()
         listener.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)
         listener.listenerFilters = [try .serverNames()]
-        try self.addAccessLog(to: &listener)
         for service in services {
             set.insert(.cluster, try self.cluster(service))
             listener.filterChains.append(try self.chain(to: service, &set))
@@ -47,8 +46,9 @@ extension ProxySnapshot {
             ]
             return chain
         }
+        let tokens: EnvoyHttpFilter = try self.tokenFilter(service.rules, route: name, &set)
         chain.filters = [
-            try self.requests(statistics, route: name, self.tokenFilters(service.rules) + [.closed()]) { manager in
+            try self.requests(statistics, route: name, [tokens, .closed()]) { manager in
                 manager.normalize(self.settings.mesh.normalization)
                 manager.limitEdge()
                 // The caller is a proxy of the mesh, not the client whose address the service wants to know.
@@ -60,6 +60,7 @@ extension ProxySnapshot {
         var route = try EnvoyRouteConfiguration(
             name, to: cluster, timeout: spoken.requestTimeout(service.requestTimeout), idle: service.idleTimeout)
         try route.admit(service.rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: true))
+        if service.cluster.prefersNearby { try route.retryInOtherZones() }
         if service.rewritesHost, service.hosts.contains(where: \.hasName) { route.rewriteHosts() }
         set.insert(.route, try EncodedResource(name, route, clusters: [cluster]))
         return chain

@@ -3,7 +3,7 @@ import MeshPolicy
 import SwiftProtobuf
 
 // Tokens of requests. One filter checks them and remembers what is in valid ones. The filter for access comes after it and
-// decides by that (`RequestTest`).
+// decides by that (`RequestTest`). Both are there even if no rule needs a token, so that new rules and keys apply to open connections.
 
 /// An issuer of tokens, with its keys.
 public struct TokenIssuer: Sendable, Equatable {
@@ -18,10 +18,9 @@ extension ProxySnapshot {
         self.issuers.map(\.provider.keys).filter { if case .written = $0 { false } else { true } }
     }
 
-    /// The filter for the tokens that the rules of a destination need. Nothing if they need none.
-    func tokenFilters(_ rules: DestinationRules) throws -> [EnvoyHttpFilter] {
+    /// The filter for the tokens that the rules of a destination need.
+    func tokenFilter(_ rules: DestinationRules, route: String, _ set: inout ResourceSet) throws -> EnvoyHttpFilter {
         let issuers = self.usableIssuers(rules.tokenProviders)
-        if issuers.isEmpty { return [] }
         let names = issuers.map(\.provider.name)
         // Without its token, a request gets an answer that says so.
         let demanded = rules.token.map { token in names.filter { token.names.contains($0) } } ?? []
@@ -31,17 +30,16 @@ extension ProxySnapshot {
         rule.requires = .all(
             (demanded.isEmpty ? [] : [.any(demanded.map { .provider($0) })]) + others.map { .optional($0) })
         var filter = EnvoyJwtAuthentication(issuers)
-        filter.rules = [rule]
-        return [try EnvoyHttpFilter(EnvoyHttpFilter.tokenName, filter)]
+        if !issuers.isEmpty { filter.rules = [rule] }
+        return try EnvoyHttpFilter(MeshName.tokens(route: route), filter, discoveredIn: &set)
     }
 
-    /// The filters for an API gateway, where each route demands its own tokens. Nothing if none does.
-    func tokenFilters(_ tokens: [TokenRequirement]) throws -> [EnvoyHttpFilter] {
-        if tokens.isEmpty { return [] }
+    /// The filters for an API gateway, where each route demands its own tokens.
+    func tokenFilters(_ tokens: [TokenRequirement], route: String, _ set: inout ResourceSet) throws -> [EnvoyHttpFilter]
+    {
         // Routes without a token have no rules of their own, and let everybody in.
         let access = try EnvoyHttpFilter(EnvoyHttpFilter.accessName, EnvoyHTTPRBAC())
         let issuers = self.usableIssuers(Set(tokens.flatMap(\.names)))
-        if issuers.isEmpty { return [access] }
         var filter = EnvoyJwtAuthentication(issuers)
         for token in tokens {
             let names = self.usableNames(token)
@@ -49,17 +47,17 @@ extension ProxySnapshot {
                 filter.requirementMap[token.requirementName(names)] = .any(names.map { .provider($0) })
             }
         }
-        return [try EnvoyHttpFilter(EnvoyHttpFilter.tokenName, filter), access]
+        return [try EnvoyHttpFilter(MeshName.tokens(route: route), filter, discoveredIn: &set), access]
     }
 
     /// The settings of a route that demands a token.
-    func tokenSettings(_ token: TokenRequirement) throws -> [String: Google_Protobuf_Any] {
+    func tokenSettings(_ token: TokenRequirement, route name: String) throws -> [String: Google_Protobuf_Any] {
         var settings = try EnvoyHttpFilter.override(EnvoyRBAC(admitting: token.test))
         let names = self.usableNames(token)
         if !names.isEmpty {
             var route = EnvoyPerRouteConfig()
             route.requirementName = token.requirementName(names)
-            settings[EnvoyHttpFilter.tokenName] = try Google_Protobuf_Any(encoding: route)
+            settings[MeshName.tokens(route: name)] = try Google_Protobuf_Any(encoding: route)
         }
         return settings
     }

@@ -105,21 +105,11 @@ extension EnvoyListener {
 
     /// Reads the first bytes of connections to these ports. At other ports, servers that speak first must not be held up.
     fileprivate mutating func inspect(ports: [Int]) throws {
-        let ranges: [EnvoyListenerFilterChainMatchPredicate] = ports.map { port in
-            var range = EnvoyListenerFilterChainMatchPredicate()
-            range.destinationPortRange.start = Int32(clamping: port)
-            // The end is not included.
-            range.destinationPortRange.end = Int32(clamping: port + 1)
-            return range
-        }
-        var any = EnvoyListenerFilterChainMatchPredicate()
-        any.orMatch.rules = ranges
         var http = EnvoyListenerFilter()
         http.name = "envoy.filters.listener.http_inspector"
         http.typedConfig = try Google_Protobuf_Any(encoding: EnvoyHttpInspector())
         for var filter in [try EnvoyListenerFilter.serverNames(), http] {
-            // Envoy refuses a set with one rule.
-            filter.filterDisabled.notMatch = ranges.count == 1 ? ranges[0] : any
+            filter.filterDisabled.notMatch = .any(of: ports)
             self.listenerFilters.append(filter)
         }
         self.listenerFiltersTimeout = Google_Protobuf_Duration(Self.inspectionTime)

@@ -22,7 +22,6 @@ extension ProxySnapshot {
         listener.address = EnvoyAddress(localhost, redirected.port)
         listener.trafficDirection = .outbound
         listener.listenerFilters = [try .originalDestination()]
-        try self.addAccessLog(to: &listener)
         var clusters: [String] = []
         for upstream in self.upstreams where upstream.bind == nil {
             guard let way = try self.chain(to: upstream) else { continue }
@@ -156,41 +155,9 @@ extension TransparentConnections {
     }
 }
 
-extension EnvoyMatcher {
-    /// Selects by one property of a connection. `others` is for all other values.
-    /// - Parameter map: must not be empty, unless `others` is another matcher.
-    init(_ input: some Message, _ map: [String: OnMatch], others: OnMatch) throws {
-        // Envoy refuses an empty map.
-        if map.isEmpty {
-            self = others.matcher
-            return
-        }
-        self.init()
-        self.matcherTree.input.name = "input"
-        self.matcherTree.input.typedConfig = try Google_Protobuf_Any(encoding: input)
-        self.matcherTree.exactMatchMap.map = map
-        self.onNoMatch = others
-    }
-}
-
-extension EnvoyMatcher.OnMatch {
-    static func chain(_ name: String) throws -> EnvoyMatcher.OnMatch {
-        var match = EnvoyMatcher.OnMatch()
-        match.action.name = name
-        match.action.typedConfig = try Google_Protobuf_Any(encoding: Google_Protobuf_StringValue(name))
-        return match
-    }
-
-    static func next(_ matcher: EnvoyMatcher) -> EnvoyMatcher.OnMatch {
-        var match = EnvoyMatcher.OnMatch()
-        match.matcher = matcher
-        return match
-    }
-}
-
 extension EnvoyListenerFilter {
     /// Finds out the address that a redirected connection was for.
-    fileprivate static func originalDestination() throws -> EnvoyListenerFilter {
+    static func originalDestination() throws -> EnvoyListenerFilter {
         var filter = EnvoyListenerFilter()
         filter.name = "envoy.filters.listener.original_dst"
         filter.typedConfig = try Google_Protobuf_Any(encoding: EnvoyOriginalDst())

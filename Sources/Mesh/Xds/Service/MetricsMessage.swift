@@ -8,7 +8,7 @@ import Units
 public struct MetricsMessage: Sendable {
     /// Nil if the message does not say whose metrics these are. Only the first one of a stream must.
     public private(set) var proxy: String?
-    /// The counts by the names of clusters.
+    /// The counts by the names of clusters. `MeshName.permissive` has the connections without mutual TLS.
     public private(set) var counts: [String: TrafficCounts] = [:]
 
     /// The addresses by the names of a terminating gateway's clusters.
@@ -26,6 +26,7 @@ public struct MetricsMessage: Sendable {
     private static let prefix: StaticString = "cluster."
     /// Begins the metrics of the clusters that `MeshName.outside` names.
     private static let outsidePrefix: StaticString = "cluster.outside~"
+    private static let plainPrefix: StaticString = "tcp.permissive_public_listener."
 
     /// Nil for bytes that are no such message.
     public init?(_ bytes: [UInt8]) {
@@ -87,7 +88,9 @@ public struct MetricsMessage: Sendable {
     }
 
     private mutating func add(_ family: Bytes) {
-        guard let name = WireFields.bytes(1, in: family), Self.has(Self.prefix, at: 0, in: name) else { return }
+        guard let name = WireFields.bytes(1, in: family) else { return }
+        if Self.has(Self.plainPrefix, at: 0, in: name) { return self.readPlain(family, name) }
+        guard Self.has(Self.prefix, at: 0, in: name) else { return }
         if let counter = Counter.allCases.first(where: { Self.has(suffix: $0.suffix, name) }) {
             guard let value = Self.value(of: family, .counter), value > 0 else { return }
             self.counts[Self.cluster(in: name, before: counter.suffix), default: TrafficCounts()][
@@ -95,6 +98,14 @@ public struct MetricsMessage: Sendable {
         } else if Self.has(Self.outsidePrefix, at: 0, in: name) {
             self.readAddresses(family, name)
         }
+    }
+
+    /// Bytes without a new connection give a count of 0. It says that an older connection is still in use.
+    private mutating func readPlain(_ family: Bytes, _ name: Bytes) {
+        let isNew: Bool = Self.has(suffix: ".downstream_cx_total", name)
+        guard isNew || Self.has(suffix: "x_bytes_total", name), let value = Self.value(of: family, .counter), value > 0
+        else { return }
+        self.counts[MeshName.permissive, default: TrafficCounts()].connections &+= isNew ? value : 0
     }
 
     private mutating func readAddresses(_ family: Bytes, _ name: Bytes) {

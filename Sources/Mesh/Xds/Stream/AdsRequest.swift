@@ -65,6 +65,9 @@ public struct AdsResponse: Sendable {
     public var messages: [EnvoyResource] {
         self.resources.map { resource in
             var message = resource.message
+            if let earlier = resource.generations?.earlier, !earlier.isEmpty {
+                message.resource.value = earlier.reduce(into: message.resource.value) { $0.append($1.bytes) }
+            }
             if resource.namesFiles { message.resource.value.append(contentsOf: Self.randomPassword()) }
             if resource.namesHosts, self.new.contains(resource.name) {
                 message.resource.value.append(contentsOf: Self.withoutWarming)

@@ -2,7 +2,7 @@ extension AdsSession {
     /// All responses that may be sent now, at most one for each type.
     mutating func responses(_ target: ResourceSet) -> [Directive] {
         var directives: [Directive] = []
-        for kind in ResourceType.allCases where self[kind].isOpen && self[kind].underway == nil {
+        for kind in ResourceType.inOrderOfSending where self[kind].isOpen && self[kind].underway == nil {
             if let response = self.response(kind, target[kind]) { directives.append(.send(response)) }
         }
         return directives
@@ -18,6 +18,7 @@ extension AdsSession {
         let suspects = self[kind].suspects
         let good = changed.filter { !suspects.contains($0.name) }
         changed = good.isEmpty ? Array(changed.prefix(1)) : good
+        if kind == .listener { changed = changed.map { $0.keepingChains(of: self[kind].held[$0.name]?.resource) } }
 
         self.lastNonce += 1
         let nonce = String(self.lastNonce, radix: 16)

@@ -23,7 +23,7 @@ public struct AdsSession: Sendable {
     public enum Input: Sendable {
         case request(AdsRequest)
         case resources(ResourceSet)
-        /// Send the refused clusters, secrets and listeners again. A file may exist by now, or a port be free.
+        /// Send the refused clusters, secrets, listeners and filters again. A file may exist by now, or a port be free.
         case retry
     }
 
@@ -71,8 +71,13 @@ public struct AdsSession: Sendable {
                 throw .badRequest("more than \(Self.namesMax) resources were asked for")
             }
         }
-        guard let target = self.target else { return directives }
+        guard var target = self.target else { return directives }
         for kind in ResourceType.allCases {
+            if kind == .filter, !self[kind].names.isEmpty {
+                for filter in DrainFilter.resources(self[kind].names, listeners: self[.listener]) {
+                    target.insert(kind, filter)
+                }
+            }
             self.types[kind.rawValue].recognize(target[kind])
             self.types[kind.rawValue].forgetOldRefusals(target[kind])
         }
@@ -102,7 +107,7 @@ public struct AdsSession: Sendable {
         }
     }
 
-    private static let retried: [ResourceType] = [.cluster, .secret, .listener]
+    private static let retried: [ResourceType] = [.cluster, .secret, .listener, .filter]
 
     /// True if `retry` would send something.
     var needsRetry: Bool { Self.retried.contains { !self.retriable($0).isEmpty } }

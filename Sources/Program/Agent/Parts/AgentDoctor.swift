@@ -23,12 +23,15 @@ struct AgentDoctor: Sendable {
 
     init(
         _ node: NodeContext, local: LocalAgent, mesh: NodeMesh, callers: any CallerDirectory, backups: BackupScheduler?,
-        migration: ServerMigration?
+        migration: ServerMigration?, tally: TrafficTally
     ) {
         let check: SelfCheck = SelfCheck(
             folder: node.configuration.dataDirectory, agent: local, proxies: { await mesh.proxies() },
             certificates: { await mesh.otherCertificates() + mesh.certificates.manager.certificates() },
-            others: { await Self.slowedCallers(node.accounts, callers) + Self.rollback(seenBy: node.role) })
+            others: {
+                await Self.slowedCallers(node.accounts, callers) + Self.rollback(seenBy: node.role)
+                    + Self.plainConnections(tally)
+            })
         switch node.role {
         case .server(let server):
             // The rules of the server's features, one on each line.
@@ -53,6 +56,12 @@ struct AgentDoctor: Sendable {
             link.observe { [weak sender] in sender?.handle($0) }
             self.gatherer = Gatherer(link, check: check, examiner: nil)
             self.work = { await sender.run() }
+        }
+    }
+
+    private static func plainConnections(_ tally: TrafficTally) -> [Trouble] {
+        tally.plainDestinations(at: SystemClock.now()).map {
+            Trouble(.plainConnections, $0, "\($0) had some in the last 5 minutes", services: [$0])
         }
     }
 

@@ -53,6 +53,11 @@ struct BootstrapEntries: Sendable {
             stored = entry.with(privateKey: sealed)
         }
         let document = stored.document
+        if entry.featureLevel > Registry.documentsLevel,
+            try await self.documents.read(entry.kind.rawValue, entry.documentName) == nil
+        {
+            try await self.documents.prepareServers(for: entry.featureLevel)
+        }
         var (isThere, isReadable) = (false, false)
         let outcome = try await self.documents.change(entry.kind.rawValue, entry.documentName) {
             existing, registry throws(ClusterError) in
@@ -104,7 +109,8 @@ final class BootstrapPart: NodePart {
     private func write(_ entries: [ConfigEntry]) {
         self.task.cancel()
         self.task.start {
-            for entry in entries {
+            // A permissive entry waits for the consent of the `mesh` entry.
+            for entry in entries.filter({ $0.kind == .mesh }) + entries.filter({ $0.kind != .mesh }) {
                 let key: [String] = [entry.kind.rawValue, entry.documentName]
                 if !self.done.withLock({ $0.contains(key) }) { await self.writer.write(entry) }
                 if Task.isCancelled { return }

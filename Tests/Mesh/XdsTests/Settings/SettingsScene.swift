@@ -59,6 +59,7 @@ struct SettingsScene {
             (row.id, row.name, row.kind) = (name, name, Self.gateways[name] ?? "connect-proxy")
             (row.address, row.port) = ("10.0.0.1", 21_000)
             row.taggedAddresses["wan", default: .init()].address = "10.0.0.2"
+            row.connectJson = .init(ConnectBlock(connect: [], locality: Array(#"{"Region":"eu"}"#.utf8)).bytes)
             row.proxyJson = .init(Array(block.utf8))
             snapshots[name] = ProxySnapshot(try ProxyRegistration(row), registry, facts)
         }

@@ -123,7 +123,8 @@ extension SettingsTable {
         obeyed Subsets.OnlyPassing true
         obeyed ConnectTimeout "7s"
         obeyed RequestTimeout "60s"
-        refused PrioritizeByLocality {"Mode":"failover"}
+        obeyed PrioritizeByLocality.Mode "failover"
+        refused PrioritizeByLocality.Mode "near"
         obeyed LoadBalancer.Policy "random"
         entry {"Kind":"service-resolver","Name":"api","Redirect":{"Service":"other"}}
         obeyed Redirect.Service "shop"
@@ -163,7 +164,10 @@ extension SettingsTable {
     static let gateways = #"""
         entry {"Kind":"ingress-gateway","Name":"gate","Listeners":[{"Port":80,"Protocol":"http","Services":[{"Name":"api"}]}]}
         obeyed TLS.Enabled true
-        refused TLS.SDS {"ClusterName":"a"}
+        warned TLS.SDS {"ClusterName":"a"}
+        refused TLS.SDS {"CertResource":"a"}
+        obeyed TLS.SDS {"ClusterName":"a","CertResource":"a"}
+        obeyed Listeners.TLS.SDS {"ClusterName":"a","CertResource":"a"}
         warned TLS.TLSMinVersion "TLSv1_3"
         \#(Self.limits("Defaults"))
         \#(Self.health("Defaults"))
@@ -179,6 +183,10 @@ extension SettingsTable {
         \#(Self.headers("Listeners.Services.RequestHeaders", "Listeners.Services.ResponseHeaders"))
         \#(Self.limits("Listeners.Services"))
         \#(Self.health("Listeners.Services"))
+        entry {"Kind":"ingress-gateway","Name":"gate","TLS":{"SDS":{"ClusterName":"a","CertResource":"a"}},"Listeners":[{"Port":80,"Protocol":"http","Services":[{"Name":"api","Hosts":["a.example"]}]}]}
+        obeyed Listeners.TLS.SDS.ClusterName "b"
+        obeyed Listeners.TLS.SDS.CertResource "b"
+        obeyed Listeners.Services.TLS.SDS.CertResource "b"
         entry {"Kind":"ingress-gateway","Name":"gate","TLS":{"Enabled":true},"Listeners":[{"Port":80,"Services":[{"Name":"db"}]}]}
         \#(Self.tls("TLS"))
         \#(Self.tls("Listeners.TLS"))
@@ -206,6 +214,7 @@ extension SettingsTable {
         obeyed Listeners.TLS.Certificates.Name "g"
         refused Listeners.TLS.Certificates.SectionName "a"
         refused Listeners.TLS.SDS {"ClusterName":"a"}
+        obeyed Listeners.TLS.SDS {"ClusterName":"a","CertResource":"a"}
         \#(Self.tls("Listeners.TLS", ""))
         entry {"Kind":"file-system-certificate","Name":"f","Certificate":"/a","PrivateKey":"/a"}
         obeyed Certificate "/b"

@@ -108,10 +108,20 @@ enum SettingsTable {
         always MutualTLSMode "strict"
         """#
 
+    private static func extensions(of entry: String) -> String {
+        #"""
+        entry {\#(entry),"EnvoyExtensions":[{"Name":"builtin/lua","Arguments":{"Listener":"inbound","Script":"a = 1"}}]}
+        refused EnvoyExtensions.Name "builtin/aws/lambda"
+        obeyed EnvoyExtensions.Required true
+        obeyed EnvoyExtensions.Arguments {"Listener":"inbound","Script":"a = 2"}
+        warned EnvoyExtensions.ConsulVersion ">= 1.16.0"
+        warned EnvoyExtensions.EnvoyVersion ">= 1.26.0"
+        """#
+    }
+
     static let shared = #"""
         \#(Self.exposure)
-        refused MutualTLSMode "permissive"
-        refused EnvoyExtensions [{"Name":"builtin/lua"}]
+        warned MutualTLSMode "permissive"
         """#
 
     /// `EnvoyBootstrapTests` tests these.
@@ -200,7 +210,7 @@ enum SettingsTable {
         \#(Self.shared)
         obeyed Protocol "grpc"
         warned Protocol "htp"
-        warned ExternalSNI "x"
+        refused ExternalSNI "x y"
         obeyed MaxInboundConnections 7
         obeyed LocalConnectTimeoutMs 7
         obeyed LocalRequestTimeoutMs 7
@@ -223,6 +233,12 @@ enum SettingsTable {
         obeyed RateLimits.InstanceLevel.Routes.PathPrefix "/b"
         entry {"Kind":"service-defaults","Name":"web","RateLimits":{"InstanceLevel":{"Routes":[{"PathRegex":"/a","RequestsPerSecond":1}]}}}
         obeyed RateLimits.InstanceLevel.Routes.PathRegex "/b"
+        entry {"Kind":"service-defaults","Name":"web","Mode":"transparent"}
+        obeyed MutualTLSMode "permissive"
+        entry {"Kind":"service-defaults","Name":"shop","Protocol":"http"}
+        obeyed ExternalSNI "x"
+        \#(Self.extensions(of: #""Kind":"service-defaults","Name":"web""#))
+        \#(Self.extensions(of: #""Kind":"proxy-defaults","Config":{"protocol":"http"}"#))
         entry {"Kind":"service-defaults","Name":"cron"}
         obeyed TransparentProxy.OutboundListenerPort 7
         entry {"Kind":"service-defaults","Name":"api","Protocol":"http"}
@@ -242,7 +258,8 @@ enum SettingsTable {
         obeyed TransparentProxy.OutboundListenerPort 7
         obeyed TransparentProxy.DialedDirectly true
         refused FailoverPolicy {"Mode":"order-by-locality"}
-        refused PrioritizeByLocality {"Mode":"failover"}
+        obeyed PrioritizeByLocality.Mode "failover"
+        refused PrioritizeByLocality.Mode "near"
         obeyed AccessLogs.Enabled true
         entry {"Kind":"proxy-defaults","Config":{"protocol":"http","opentelemetry_address":"c.example:1"},"AccessLogs":{"Enabled":true}}
         obeyed Config.opentelemetry_percent 0
@@ -259,7 +276,8 @@ enum SettingsTable {
     static let mesh = #"""
         entry {"Kind":"mesh"}
         obeyed TransparentProxy.MeshDestinationsOnly true
-        refused AllowEnablingPermissiveMutualTLS true
+        # The servers check it at a write: test_mesh_permissive.py.
+        elsewhere AllowEnablingPermissiveMutualTLS true
         always ValidateClusters true
         \#(Self.tls("TLS.Incoming"))
         \#(Self.tls("TLS.Outgoing"))
@@ -297,7 +315,7 @@ enum SettingsTable {
         warned EnvoyExtensions [{"Name":"builtin/lua"}]
         obeyed Upstreams.DestinationName "shop"
         obeyed Upstreams.DestinationPort "admin"
-        warned Upstreams.DestinationType "prepared_query"
+        obeyed Upstreams.DestinationType "prepared_query"
         warned Upstreams.DestinationPeer "far"
         warned Upstreams.DestinationNamespace "team"
         always Upstreams.DestinationNamespace "default"

@@ -3,6 +3,7 @@ import JSON
 import MeshPolicy
 import Testing
 import Units
+import Xds
 
 /// Holds that every setting is obeyed, or is refused or warned of by name. A new field fails here until the table has a row for it.
 ///
@@ -95,6 +96,36 @@ struct SettingsTableTests {
         let isSame = try before.scene.configuration() == after.scene.configuration()
         #expect(isSame == (row.verdict != .obeyed && row.verdict != .harmful))
     }
+
+    /// Only a connection whose port or service is gone may close without a warning.
+    @Test(arguments: try SettingsTableTests.rows().filter { $0.verdict == .obeyed && $0.proxy == nil })
+    func aChangeKeepsConnectionsOrSaysSo(row: Row) throws {
+        let values = [row.base, row.base.setting(row.path.split(separator: ".")[...], to: row.value)]
+        let entries = try values.map { try ConfigEntry(reading: HCLValue(json: $0)) }
+        let sets = try values.map { value in
+            var scene = SettingsScene(
+                #"{"Kind":"service-defaults","Name":"mail","Protocol":"tcp"}"#, HCLValue(json: value).json)
+            scene.blocks["mail"] = #"{"DestinationServiceName":"mail","LocalServicePort":25}"#
+            return try scene.snapshots().mapValues { try $0.resources().withGenerations() }
+        }
+        for (old, new) in [(0, 1), (1, 0)] {
+            var closed: [String] = []
+            for (proxy, before) in sets[old] {
+                var client = ListenerClient()
+                _ = try client.take(before)
+                closed += try client.take(try #require(sets[new][proxy])).replaced
+            }
+            let warnings = ConfigEntry.interruptions(from: entries[old], to: entries[new])
+            #expect(closed.isEmpty || !warnings.isEmpty, "\(closed)")
+            #expect(warnings.isEmpty || Self.closing.contains { row.path.contains($0) }, "\(warnings)")
+        }
+    }
+
+    /// The fields that the manual names.
+    private static let closing = [
+        "Protocol", "protocol", "Balance", "balance", "Mode", "OutboundListenerPort", "bind_address", "bind_port",
+        "Destination.", "trusted_", "TLS", "Normalization", "Sanitize", "EnvoyExtensions", "Sources",
+    ]
 
     /// Consul's decoder ignores the case of keys in `Config`.
     @Test(

@@ -1,0 +1,150 @@
+import EnvoyProtocol
+import FoundationEssentials
+import SwiftProtobuf
+
+/// The filter chains of one listener, with the earlier ones that an Envoy keeps for their open connections.
+///
+/// Envoy closes the connections of a chain that changes or goes, after its drain time. That time is short, because a deny must end
+/// connections. So a chain never changes: it is named after its content, and a matcher leads new connections to the newest one. An
+/// earlier one stays in the listener, unless its successor demands something that it did not.
+struct ChainGenerations: Sendable {
+    struct Chain: Sendable {
+        var name: String
+        /// Which connections the chain gets, and which service they reach. Its successors have the same.
+        var purpose: String
+        /// What it checks before it lets traffic pass.
+        var demands: Set<String>
+        /// A listener with only this chain. Protobuf adds it to the chains of the listener before these bytes.
+        var bytes: Data
+    }
+
+    /// The listener without its chains. If that changes, Envoy closes all connections.
+    var frame: EnvoyListener
+    var current: [Chain] = []
+    /// The newest first.
+    var earlier: [Chain] = []
+    /// The names of the current chains' `DrainFilter`s.
+    var drainFilters: Set<String> = []
+
+    /// The agent can't see when a chain's last connection ends, so their number is bounded.
+    private var maxEarlier: Int { max(32, 4 * self.current.count) }
+
+    mutating func keep(from held: ChainGenerations) {
+        guard held.frame == self.frame else { return }
+        let successors: [String: Chain] = Dictionary(self.current.map { ($0.purpose, $0) }) { first, _ in first }
+        let names: Set<String> = Set(self.current.map(\.name))
+        let kept: [Chain] = (held.current + held.earlier).filter { chain in
+            !names.contains(chain.name) && successors[chain.purpose]?.demands.isSubset(of: chain.demands) == true
+        }
+        self.earlier = Array(kept.prefix(self.maxEarlier))
+    }
+}
+
+extension ResourceSet {
+    /// The form that Envoy gets.
+    public func withGenerations() throws -> ResourceSet {
+        var set: ResourceSet = self
+        set[.listener] = try self[.listener].mapValues { try $0.withGenerations() }
+        return set
+    }
+}
+
+extension EncodedResource {
+    /// The listener with the chains that stay from the one that an Envoy has. The version is the same, so that a restarted agent
+    /// recognizes it.
+    public func keepingChains(of held: EncodedResource?) -> EncodedResource {
+        guard let last = held?.generations else { return self }
+        var resource: EncodedResource = self
+        resource.generations?.keep(from: last)
+        return resource
+    }
+
+    func withGenerations() throws -> EncodedResource {
+        var listener = try EnvoyListener(serializedBytes: self.message.resource.value)
+        var generations = ChainGenerations(frame: listener)
+        generations.frame.filterChains = []
+        generations.frame.clearFilterChainMatcher()
+        let written: [EnvoyFilterChain] = listener.filterChains
+        // A connection may belong to another chain once there are other trusted proxies.
+        let sources: String = try written.filter { !$0.filterChainMatch.directSourcePrefixRanges.isEmpty }
+            .map { try $0.filterChainMatch.shortHash }.joined()
+        listener.filterChains = try written.map { try generations.add($0, sources: sources) }
+        let named: [(EnvoyFilterChain, String)] = Array(zip(written, listener.filterChains.map(\.name)))
+        if listener.hasFilterChainMatcher {
+            try listener.filterChainMatcher.rename(Dictionary(named.map { ($0.name, $1) }) { first, _ in first })
+        } else {
+            listener.filterChainMatcher = try EnvoyMatcher(selecting: named.map { ($0.filterChainMatch, $1) })
+        }
+        var resource = try EncodedResource(self.name, listener, clusters: self.clusters)
+        resource.generations = generations
+        for form in self.plainer { resource.addPlainer(try form.withGenerations()) }
+        return resource
+    }
+}
+
+extension ChainGenerations {
+    /// Returns the chain as Envoy gets it.
+    fileprivate mutating func add(_ written: EnvoyFilterChain, sources: String) throws -> EnvoyFilterChain {
+        var chain: EnvoyFilterChain = written
+        chain.clearFilterChainMatch()
+        var purpose: [String] = [
+            written.name, written.hasFilterChainMatch ? try written.filterChainMatch.shortHash : "",
+        ]
+        var demands: [String] = try written.tlsDemands + written.filters.map(\.name).filter(restrictsAccess)
+        for (place, filter) in written.filters.enumerated() {
+            if filter.typedConfig.isA(EnvoyTcpProxy.self) {
+                purpose.append(try EnvoyTcpProxy(serializedBytes: filter.typedConfig.value).statPrefix)
+                // A chain for requests would keep a route configuration that gets no more updates.
+                demands.append("connections")
+            } else if filter.typedConfig.isA(EnvoyHttpConnectionManager.self) {
+                var manager = try EnvoyHttpConnectionManager(serializedBytes: filter.typedConfig.value)
+                purpose.append(manager.statPrefix)
+                demands += manager.demands
+                let drain: EnvoyHttpFilter = try DrainFilter.filter(for: manager, sources: sources)
+                self.drainFilters.insert(drain.name)
+                manager.httpFilters.insert(drain, at: 0)
+                chain.filters[place] = try EnvoyFilter(filter.name, manager)
+            }
+        }
+        let label: String = purpose.filter { !$0.isEmpty }.joined(separator: " ")
+        chain.name = "\(label) #\(try chain.shortHash)"
+        var alone = EnvoyListener()
+        alone.filterChains = [chain]
+        self.current.append(
+            Chain(name: chain.name, purpose: label, demands: Set(demands), bytes: try alone.serializedBytes()))
+        return chain
+    }
+}
+
+// MARK: - Demands
+
+// `ConfigEntry.interruptions` names the fields behind these.
+
+private func restrictsAccess(filter name: String) -> Bool {
+    name.hasPrefix(MeshName.gatePrefix) || name.hasPrefix(MeshName.guardPrefix)
+}
+
+extension EnvoyFilterChain {
+    fileprivate var tlsDemands: [String] {
+        get throws {
+            guard self.hasTransportSocket else { return [] }
+            let context = try EnvoyDownstreamTlsContext(serializedBytes: self.transportSocket.typedConfig.value)
+            let settings: EnvoyTlsParameters = context.commonTlsContext.tlsParams
+            return ["TLS"] + (settings.tlsMinimumProtocolVersion == .tlsv13 ? ["TLS 1.3"] : [])
+                + (settings.cipherSuites.isEmpty ? [] : ["\(settings.cipherSuites)"])
+        }
+    }
+}
+
+extension EnvoyHttpConnectionManager {
+    /// Intentions and tokens are not among them: they apply to each request of each generation.
+    fileprivate var demands: [String] {
+        let always: [String] = [
+            "route \(self.rds.routeConfigName)", "hops \(self.xffNumTrustedHops)",
+            "slashes \(self.mergeSlashes) \(self.pathWithEscapedSlashesAction.rawValue)",
+            "underscores \(self.commonHTTPProtocolOptions.headersWithUnderscoresAction.rawValue)",
+        ]
+        return always + (self.forwardClientCertDetails == .sanitize ? ["sanitize"] : [])
+            + self.httpFilters.map(\.name).filter(restrictsAccess)
+    }
+}
