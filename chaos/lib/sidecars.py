@@ -224,7 +224,12 @@ class Sidecars:
         """Every program has the rights that it needs, so no node may have refused one. The runner looks for errors."""
         logs = LogWatch()
         # An agent that starts while no server answers can't know the rights of a proxy yet.
-        logs.expected = [r"\[ERROR\]", "connection denied", "no server answers", *self.run.scenario.expected_log]
+        logs.expected = [
+            r"\[ERROR\]",
+            "connection denied",
+            "no server (answers|responds)",
+            *self.run.scenario.expected_log,
+        ]
         for node in self.run.cluster.nodes.values():
             if lines := logs.unexpected(node.folder / "log"):
                 self.run.complain(f"{node.name}'s log has {len(lines)} refusals, the first: {lines[0][:300]}")

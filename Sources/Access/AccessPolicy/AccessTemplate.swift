@@ -24,7 +24,7 @@ public enum AccessTemplate: String, Sendable, CaseIterable {
         switch self {
         case .service: "Registers a service and its sidecar proxy, and finds other services"
         case .node: "Registers a node, and finds services"
-        case .dns: "Answers DNS questions about all nodes, services and prepared queries"
+        case .dns: "Answers DNS queries about all nodes, services and prepared queries"
         case .nomadServer: "What Nomad's servers need"
         case .nomadClient: "What Nomad's clients need"
         case .apiGateway: "What an API gateway needs"

@@ -100,7 +100,7 @@ struct BrowserLogin {
             let said: String? = Self.shown(answer["error"]?.text).map { Redaction.repeating($0, hiding: sent) }
             throw .unknownLogin("the provider does not accept the code: \(said ?? "status \(reply.status)")")
         }
-        guard let token = answer["id_token"]?.text else { throw .provider("its answer has no id_token") }
+        guard let token = answer["id_token"]?.text else { throw .provider("its response has no id_token") }
         return Tokens(identity: token, access: answer["access_token"]?.text ?? "")
     }
 

@@ -58,7 +58,7 @@ struct KubernetesReview {
         if !body.isEmpty { request.headers["Content-Type"] = "application/json" }
         let reply = try await self.send(request)
         guard (200...201).contains(reply.status), let object = JSONValue.strictObject(reply.body) else {
-            throw .provider("Kubernetes answers \(method) \(path) with the status \(reply.status)")
+            throw .provider("Kubernetes responds to \(method) \(path) with the status \(reply.status)")
         }
         return object
     }

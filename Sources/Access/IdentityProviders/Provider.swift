@@ -62,7 +62,7 @@ struct ProviderAddress: Sendable, Hashable {
     ) async throws(IdentityError) -> [UInt8] {
         let request = ProviderRequest(url: url, authorities: authorities, followsRedirects: true)
         let reply = try await send(request)
-        guard reply.status == 200 else { throw .provider("it answers with the status \(reply.status)") }
+        guard reply.status == 200 else { throw .provider("it responds with the status \(reply.status)") }
         return reply.body
     }
 

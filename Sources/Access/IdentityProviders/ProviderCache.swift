@@ -44,7 +44,7 @@ actor ProviderCache {
         case .refuse: break
         }
         guard let cached = self.cached, !self.renewal.isOver(now: self.clock()) else {
-            throw self.failure ?? .provider("it has not answered yet")
+            throw self.failure ?? .provider("it has not responded yet")
         }
         guard isEnough(cached) else { throw .unknownKey(renewal: self.failure?.reason) }
         return cached

@@ -112,7 +112,7 @@ public final class ProviderClient: Sendable {
     /// Like Go's client, this ignores other codings than gzip: some stores write a character set there.
     public static func decoded(_ body: [UInt8], _ coding: String) throws(IdentityError) -> [UInt8] {
         guard ["gzip", "x-gzip"].contains(coding.asciiLowercased) else { return body }
-        let damaged = IdentityError.provider("its answer is damaged gzip")
+        let damaged = IdentityError.provider("its response is damaged gzip")
         var (rest, plain) = (body, [UInt8]())
         // A file may consist of several members (RFC 1952 §2.2). Each costs a copy of the rest.
         for _ in 0..<16 where !rest.isEmpty {

@@ -22,7 +22,7 @@ public enum ServerRemoval {
         if 2 * (remaining.count - unfit.count) > remaining.count { return nil }
         let names: String = unfit.map(\.member.name).joined(separator: ", ")
         return
-            "the other servers would have no majority without \(names): bring back what is missing, or remove it first "
+            "the other servers would have no quorum without \(names): bring back what is missing, or remove it first "
             + "with serai operator raft remove-peer"
     }
 }

@@ -59,7 +59,7 @@ struct AgentFiles: Sendable {
                 if let trusted = settings.trustedCluster(), trusted != found.identity.clusterID {
                     throw StartError.setting(
                         "the data directory belongs to cluster \(found.identity.clusterID), but ca_file has the CA of cluster "
-                            + "\(trusted): to join that one, empty \(directory); otherwise use the right ca.pem")
+                            + "\(trusted): to join that one, empty \(directory); otherwise use the correct ca.pem")
                 }
                 // If the node has a new name or was away too long, the token admits it again. Without a token the certificate
                 // stays, because this clock may be wrong.

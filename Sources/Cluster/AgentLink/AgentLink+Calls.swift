@@ -143,7 +143,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
 
     private static func http(_ response: PeerResponse) throws(ClusterError) -> PeerHTTPResponse {
         guard case .http(let answer) = response.kind else {
-            throw .refused(.failed, "the server's answer can't be read")
+            throw .refused(.failed, "the server's response can't be read")
         }
         return answer
     }
@@ -160,7 +160,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
         // Resolvers give up after a few seconds, so a later answer would be useless.
         let response = try await self.exchange(call, timeout: .seconds(4), mayRepeat: true)
         guard case .dns(let answer) = response.kind else {
-            throw .refused(.failed, "the server's answer can't be read")
+            throw .refused(.failed, "the server's response can't be read")
         }
         return [UInt8](answer.packet)
     }
@@ -294,7 +294,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
         (call.nodeCatalog.node, call.nodeCatalog.digest) = (name, known.digest)
         let response = try await self.exchange(call, timeout: .seconds(10), mayRepeat: true)
         guard case .nodeCatalog(let answer) = response.kind else {
-            throw .refused(.failed, "the server's answer can't be read")
+            throw .refused(.failed, "the server's response can't be read")
         }
         if !answer.digest.isEmpty, answer.digest == known.digest { return known }
         self.state.withLock { $0.catalog = answer }

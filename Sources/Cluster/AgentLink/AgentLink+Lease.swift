@@ -148,7 +148,7 @@ extension AgentLink {
                 "no server can be used: proxies and stale reads get no changes", metadata: ["reason": "\(reason)"])
         case .newHistory(let before, let after):
             self.logger.warning(
-                "the servers have another history, as after a restore: this agent drops its views and rights, and starts anew",
+                "the servers have another history, as after a restore: this agent drops its views and permissions, and starts anew",
                 metadata: [
                     "history": "\(after.history?.description ?? "new")", "index": "\(after.applied)",
                     "former_history": "\(before.history?.description ?? "unknown")",

@@ -19,7 +19,7 @@ extension ViewQuestion {
 
     private func state(in response: PeerResponse) -> Reply.Content {
         guard case .view(let answer) = response.kind else {
-            return .refused(.refused(.failed, "the server's answer can't be read"), isUnknownTopic: false)
+            return .refused(.refused(.failed, "the server's response can't be read"), isUnknownTopic: false)
         }
         if answer.difference.isEmpty { return self.request.view.digest.isEmpty ? .mismatch : .state(answer, nil) }
         var rows: PartialRegistry = self.rows

@@ -69,7 +69,7 @@ public struct IntermediateRequest: Sendable {
         let certificate = try MeshCertificate(pem: pem)
         guard certificate.isIssued(by: issuer.chain[0]), certificate.depth != nil,
             let pair = try? MeshSigningPair(certificate, self.key)
-        else { throw .invalidSetting("RootPKIPath: the answer is not an intermediate for this request under its CA") }
+        else { throw .invalidSetting("RootPKIPath: the response is not an intermediate for this request under its CA") }
         try GivenAuthority.checkTime(certificate, "RootPKIPath", now)
         let life = min(certificate.notAfter, issuer.end).rawValue - now.rawValue
         var given = GivenAuthority(

@@ -91,7 +91,7 @@ public struct KeyProgress: Sendable {
         let (reason, isMissing): (String, Bool) =
             switch report.outcome {
             case .answered: ("has not taken this step yet", false)
-            case .silent: ("does not answer the leader: start it", true)
+            case .silent: ("does not respond to the leader: start it", true)
             case .tooOld: (Self.tooOld, true)
             case .failed(let text): ("can't take this step: \(text)", false)
             }

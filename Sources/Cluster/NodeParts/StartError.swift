@@ -16,7 +16,7 @@ public enum StartError: Error, Sendable, CustomStringConvertible {
         case .otherCluster(let directory, let key):
             "the data directory belongs to cluster \(directory), but the key is cluster \(key)'s: "
                 + "this node keeps its data. To stay in its cluster, as after raft recover -new-cluster, remove join_token_file "
-                + "from the configuration, or use the right token. To join the other cluster, move the data directory aside"
+                + "from the configuration, or use the correct token. To join the other cluster, move the data directory aside"
         }
     }
 
@@ -30,6 +30,9 @@ public enum StartError: Error, Sendable, CustomStringConvertible {
             )
         case .diskFull:
             self = .storage("no space left on the disk of \(directory): free space there and start the server again")
+        case .fatal(let text) where text.contains("Permission denied") || text.contains("Read-only file system"):
+            self = .storage(
+                "\(directory): \(text)\nMake data_dir writable for the agent's user, or choose another directory.")
         case .fatal(let text), .corrupt(let text), .invalid(let text): self = .storage("\(directory): \(text)")
         }
     }

@@ -214,12 +214,12 @@ final class Bootstrapper: Sendable {
         let seesCluster = answers.contains(where: \.hasConfiguration_p)
         if let recovered = self.generations.newest, !seesCluster {
             return .wait(
-                "no server answers that goes on from \(recovered). If all of them are lost, stop all servers, and remove "
+                "no reachable server continues from \(recovered). If all of them are lost, stop all servers, and remove "
                     + "\(self.settings.dataDirectory)/generation on each to create a new cluster")
         }
         if let path = self.shown.withLock({ $0.leavingFiles?.first }), !seesCluster {
             return .wait(
-                "this server has left a cluster, and none of its servers answers. Name one in retry_join. If all of them are lost, "
+                "this server has left a cluster, and none of its servers responds. Name one in retry_join. If all of them are lost, "
                     + "remove \(path), and restart this server to create a new cluster")
         }
         if self.settings.expect > 1, !awaited.isEmpty, !seesCluster {
@@ -234,7 +234,7 @@ final class Bootstrapper: Sendable {
             // This server might have lost its disk while its cluster is temporarily unreachable.
             return .wait(
                 "bootstrap_expect is 1, but the servers at \(others.joined(separator: ", ")) may already have a "
-                    + "cluster, and do not answer: start them, or remove them from retry_join to create a new cluster")
+                    + "cluster, and do not respond: start them, or remove them from retry_join to create a new cluster")
         }
         let durable = self.durable
         return try await self.thread.run { durable.bootstrap.round(answers.map(\.bootstrap), asked: generation) }
@@ -274,7 +274,7 @@ final class Bootstrapper: Sendable {
         } catch {
             switch error {
             case .thisNode: self.noteOwn(address)
-            default: self.logger.debug("no answer", metadata: ["address": "\(address)", "reason": "\(error)"])
+            default: self.logger.debug("no response", metadata: ["address": "\(address)", "reason": "\(error)"])
             }
             return nil
         }

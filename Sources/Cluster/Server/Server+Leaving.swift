@@ -29,7 +29,7 @@ extension Server {
         }
         if await self.isOutside() == true { return nil }
         return
-            "No cluster leader: this server can't leave, and keeps running. Bring back a majority of the servers, or use "
+            "No cluster leader: this server can't leave, and keeps running. Bring back a quorum of the servers, or use "
             + "serai operator raft recover. SIGTERM stops it"
     }
 

@@ -64,7 +64,7 @@ struct AWSQuery: Sendable {
             group.addTask { try await self.ask(surroundings) }
             group.addTask {
                 try await Task.sleep(nanoseconds: surroundings.timeLimit.rawValue)
-                throw DiscoveryError("AWS has not answered completely within \(surroundings.timeLimit)")
+                throw DiscoveryError("AWS has not responded completely within \(surroundings.timeLimit)")
             }
             defer { group.cancelAll() }
             return try await group.next() ?? []

@@ -321,7 +321,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         case .ping(let number):
             self.pings.take(number)?.succeed(
                 peer.identity.role == .server || self.surroundings.security.complaint(aboutKeyOf: self.verified) == nil)
-        case .response: self.turnAway("an answer arrived, but no request was sent", context)
+        case .response: self.turnAway("a response arrived, but no request was sent", context)
         case nil:
             // The frame comes from a newer version. Ignore one-way frames, but answer calls.
             if frame.call != 0 { self.replies?.refuse(frame.call, .failure(.unsupported, "unknown kind of frame")) }

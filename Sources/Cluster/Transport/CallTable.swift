@@ -32,7 +32,7 @@ struct CallTable: Sendable {
         _ request: [UInt8], deadline: NIODeadline, settings: TransportSettings, completion: @escaping Completion
     ) throws(TransportError) -> UInt64 {
         guard self.calls.count < settings.callsMax else {
-            throw .overloaded("\(self.calls.count) requests are already waiting for an answer")
+            throw .overloaded("\(self.calls.count) requests are already waiting for a response")
         }
         guard self.unsentBytes + request.count <= settings.callQueueBytes.rawValue else {
             throw .overloaded("\(self.unsentBytes) bytes are already waiting to be sent")

@@ -158,7 +158,7 @@ public enum JoinClient {
     ) throws(TransportError) -> Joined {
         guard response.error.isEmpty else { throw Self.failure(in: response, request, at: address) }
         guard case .certificate(let answer) = response.kind else {
-            throw .joinRefused("the server's answer contains no certificate")
+            throw .joinRefused("the server's response contains no certificate")
         }
         do {
             return Joined(

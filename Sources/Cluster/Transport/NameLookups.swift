@@ -64,7 +64,7 @@ public final class NameLookups: Sendable {
             }
             return places
         case .failure(let error): throw .unknownHost(address.host, reason: error.reason)
-        case nil: throw .unknownHost(address.host, reason: "no name server answered in time")
+        case nil: throw .unknownHost(address.host, reason: "no name server responded in time")
         }
     }
 

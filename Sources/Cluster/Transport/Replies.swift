@@ -125,7 +125,7 @@ final class Replies: Sendable {
 
     private func encode(_ response: PeerResponse) -> [UInt8] {
         if let bytes = response.wireBytes, bytes.count <= self.largest { return bytes }
-        let text: String = "the answer is larger than the \(self.largest) bytes that a frame can carry"
+        let text: String = "the response is larger than the \(self.largest) bytes that a frame can carry"
         return PeerResponse.failure(.failed, text).wireBytes ?? []
     }
 

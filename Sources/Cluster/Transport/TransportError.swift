@@ -60,7 +60,7 @@ public enum TransportError: Error, Equatable, Sendable, CustomStringConvertible 
         case .overloaded(let what): "overloaded: \(what)"
         case .requestTooLarge(let bytes, let limit): "the request has \(bytes) bytes, the limit is \(limit)"
         case .shutDown: "the connection is shut down"
-        case .timedOut(let sent): "no answer in time\(sent ? "" : " (the request was not sent)")"
+        case .timedOut(let sent): "no response in time\(sent ? "" : " (the request was not sent)")"
         case .cancelled(let sent): "cancelled\(sent ? "" : " (the request was not sent)")"
         case .connectionLost(let reason, let sent):
             "connection lost: \(reason)\(sent ? "" : " (the request was not sent)")"

@@ -24,7 +24,7 @@ public struct ViewsFile: Sendable {
                 bytes: try self.sealer.open(sealed, context: Self.context), at: SystemClock.wallTime())
             if saved.unreadable > 0 {
                 logger.warning(
-                    "can't read some of the saved views: they have no answers until a server is found",
+                    "can't read some of the saved views: they are unavailable until a server is found",
                     metadata: ["file": "\(self.path)", "views": "\(saved.unreadable)"])
             }
             return saved
@@ -32,7 +32,7 @@ public struct ViewsFile: Sendable {
             return nil
         } catch {
             logger.warning(
-                "can't read the saved views: DNS and stale reads have no answers until a server is found",
+                "can't read the saved views: DNS and stale reads are unavailable until a server is found",
                 metadata: ["file": "\(self.path)", "reason": "\(error)"])
             return nil
         }

@@ -19,7 +19,7 @@ enum AccessUseHandlers {
             throw APIError(403, "only agents and servers can use this route")
         }
         guard var report = AccessUseReport(bytes: [UInt8](request.body.readableBytesView)) else {
-            throw APIError(400, "Request decode failed: not a record of used rights")
+            throw APIError(400, "Request decode failed: not a record of used permissions")
         }
         let store = try self.store(api)
         // An agent can tell only about requests that arrived at it.
@@ -100,7 +100,7 @@ enum AccessUseHandlers {
             uses.enter(at: self.now)
             return store
         }
-        throw APIError(404, "This server records no used rights (acl.record_uses)")
+        throw APIError(404, "This server records no used permissions (acl.record_uses)")
     }
 
     /// This is no use of a right: otherwise everybody who looks at the record would be in it.

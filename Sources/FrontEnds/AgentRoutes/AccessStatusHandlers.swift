@@ -65,7 +65,7 @@ struct AccessStatusHandlers {
         } catch {
             switch error {
             case .refused(let refusal): slot.failure = refusal.text
-            case .unreachable: slot.failure = "no server answers, so the rights of this token are unknown"
+            case .unreachable: slot.failure = "no server responds, so the permissions of this token are unknown"
             }
         }
         return slot

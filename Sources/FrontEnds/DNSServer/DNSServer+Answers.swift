@@ -57,7 +57,7 @@ extension DNSServer {
             }
             return answer
         } catch {
-            self.logger.debug("a DNS question could not be answered", metadata: ["error": "\(error)"])
+            self.logger.debug("a DNS query could not be answered", metadata: ["error": "\(error)"])
             return job.failure
         }
     }

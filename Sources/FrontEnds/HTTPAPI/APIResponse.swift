@@ -104,7 +104,8 @@ public struct APIResponse: Sendable {
         write(&writer)
         if let failure = request.received.budget?.failure { return failure.response }
         if writer.isTooLarge {
-            return .text(413, "the answer is larger than \(JSONLimit.answerBytes) bytes: ask for less, or use ?filter")
+            return .text(
+                413, "the response is larger than \(JSONLimit.answerBytes) bytes: ask for less, or use ?filter")
         }
         return APIResponse(status: status, content: .json, body: writer.finish(), mark: mark)
     }

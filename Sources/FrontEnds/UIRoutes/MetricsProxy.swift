@@ -23,7 +23,7 @@ extension UIHandlers {
             // Whatever comes back, browsers must not take it for a page.
             return APIResponse(status: answer.status, content: .json, body: answer.body)
         } catch {
-            throw APIError(502, "ui_config.metrics_proxy.base_url does not answer: \(error)")
+            throw APIError(502, "ui_config.metrics_proxy.base_url does not respond: \(error)")
         }
     }
 }

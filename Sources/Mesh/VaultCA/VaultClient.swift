@@ -45,7 +45,7 @@ struct VaultClient: Sendable {
 
         func demandText(_ block: String, _ name: String) throws(ClusterError) -> String {
             guard let text = try self.demandSuccess()[block, name]?.text, !text.isEmpty else {
-                throw .vault("\(self.request): the answer has no \(name)")
+                throw .vault("\(self.request): the response has no \(name)")
             }
             return text
         }

@@ -70,7 +70,7 @@ public final class GossipStandIn: Sendable {
             let wasKnown: Bool = isKnown
             isKnown = failures.contains(nil)
             if !isKnown, !wasKnown, !hasWarned, let reason = failures.first ?? nil {
-                self.logger.warning("no server of Consul answers the gossip", metadata: ["reason": "\(reason)"])
+                self.logger.warning("no server of Consul responds to gossip", metadata: ["reason": "\(reason)"])
             }
             hasWarned = !isKnown && !wasKnown
             let pause: Nanoseconds = isKnown ? self.member.withLock { $0.exchangeInterval } : .seconds(2)

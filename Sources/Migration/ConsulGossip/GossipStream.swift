@@ -27,7 +27,7 @@ final class GossipStream: ChannelInboundHandler, @unchecked Sendable {
     func handlerAdded(context: ChannelHandlerContext) {
         let channel: any Channel = context.channel
         self.deadline = context.eventLoop.scheduleTask(in: .seconds(10)) {
-            self.fail("no answer within 10 s", channel)
+            self.fail("no response within 10 s", channel)
             channel.close(promise: nil)
         }
     }

@@ -250,7 +250,7 @@ public final class ConsulClient: Sendable {
             return ConsulFailure("Consul can't be reached at \(address): \(why)", wasSent: false)
         case WebError.insecure(NIOSSLError.handshakeFailed(let cause)):
             return ConsulFailure("TLS with Consul at \(address) has failed: \(self.advice(cause))", wasSent: false)
-        default: return ConsulFailure("Consul at \(address) has not answered: \(self.advice(error))")
+        default: return ConsulFailure("Consul at \(address) has not responded: \(self.advice(error))")
         }
     }
 
@@ -292,11 +292,11 @@ public final class ConsulClient: Sendable {
             for try await piece in response.body {
                 piece.withUnsafeReadableBytes { body.append(contentsOf: $0) }
                 if self.collected.add(piece.readableBytes, ordering: .relaxed).newValue > Self.mostCollected {
-                    throw ConsulFailure("the answers under way have more than \(Self.mostCollected >> 20) MiB")
+                    throw ConsulFailure("the responses in flight have more than \(Self.mostCollected >> 20) MiB")
                 }
             }
         } catch {
-            throw ConsulFailure("Consul's answer can't be read: \(error)")
+            throw ConsulFailure("Consul's response can't be read: \(error)")
         }
         answer.body = body
         return answer
@@ -323,7 +323,7 @@ public final class ConsulClient: Sendable {
     private func refusal(_ method: String, _ target: String, _ status: Int, _ text: String) -> ConsulFailure {
         let said: String = Redaction.repeating(text, hiding: [self.access.token])
         return ConsulFailure(
-            "Consul answers \(method) \(target.prefix { $0 != "?" }) with \(status): \(said)"
+            "Consul responds to \(method) \(target.prefix { $0 != "?" }) with \(status): \(said)"
                 + (status == 403 ? ". Give serai migrate start a valid management token" : ""), status: status)
     }
 
@@ -407,7 +407,7 @@ extension PeerHTTPResponse {
     var json: JSONValue {
         get throws(ConsulFailure) {
             guard let json = try? JSONValue.parse(Array(self.body)) else {
-                throw ConsulFailure("the answer is no JSON: is this the HTTP API of Consul?")
+                throw ConsulFailure("the response is no JSON: is this the HTTP API of Consul?")
             }
             return json
         }

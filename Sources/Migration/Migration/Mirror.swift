@@ -239,7 +239,7 @@ final class Mirror: Sendable {
         if state.index < known {
             guard record.mayGoBack == true else {
                 throw ConsulFailure(
-                    "Consul's index has gone back to \(state.index): another cluster answers at its address. If you have "
+                    "Consul's index has gone back to \(state.index): another cluster responds at its address. If you have "
                         + "restored a backup there, run serai migrate start again")
             }
             let isRelated: Bool = try await NIOThreadPool.singleton.runIfActive { Self.isRelated(state, to: present) }

@@ -50,7 +50,7 @@ extension ServerMigration: Relay {
             var refusal: APIError = APIError(
                 409,
                 "Consul at \(record.addresses.joined(separator: ", ")) owns the data until serai migrate finish: restore there"
-                    + ". If it is lost for good and no longer answers, add -consul-is-lost")
+                    + ". If it is lost for good and no longer responds, add -consul-is-lost")
             refusal.closes = true
             throw refusal
         }

@@ -84,7 +84,7 @@ struct AgentMachine {
             try await Task.sleep(for: .milliseconds(10))
         }
         throw CommandFailure(
-            "Error! \(program) \(isRunning() ? "does not answer: \(Output.harmless(last))" : "has ended").")
+            "Error! \(program) \(isRunning() ? "does not respond: \(Output.harmless(last))" : "has ended").")
     }
 }
 

@@ -109,7 +109,7 @@ struct MigrateNode: AsyncParsableCommand {
         } catch {
             let isBack: Bool = (try? await self.swap(machine, &supervisor, to: old, isSerai: self.goesBack)) != nil
             throw CommandFailure(
-                "\(error)\n\(old) \(isBack ? "runs again" : "does not answer either"). The log tells more: \(supervisor.log)"
+                "\(error)\n\(old) \(isBack ? "runs again" : "does not respond either"). The log tells more: \(supervisor.log)"
             )
         }
     }
@@ -186,7 +186,7 @@ struct MigrateNode: AsyncParsableCommand {
         }
         if !self.isForced, ListeningSockets(of: agent.id, ports: machine.httpPorts).isEmpty {
             throw unchanged(
-                "its HTTP port can't be passed on. That needs a TCP port, Linux 5.6 and the right to trace. With -force the "
+                "its HTTP port can't be passed on. That needs a TCP port, Linux 5.6 and permission to trace. With -force the "
                     + "port closes for a moment, so an active Vault steps down")
         }
         let trial: TrialJoin = try await agent.asOwner {
@@ -245,7 +245,7 @@ struct MigrateNode: AsyncParsableCommand {
                 switch error as? TrialJoin.Failure {
                 case .otherCluster?:
                     "it has moved to another cluster before. Delete \(configuration.dataDirectory), and nothing else"
-                case .noServers?: "no server answers"
+                case .noServers?: "no server responds"
                 case nil: "\(error)"
                 }
             throw unchanged("it can't join Serai at \(configuration.retryJoin.joined(separator: ", ")): \(why)")
@@ -347,7 +347,7 @@ struct MigrateNode: AsyncParsableCommand {
         if answer["Phase"] != MigrationPhase.following.rawValue || answer["Finish"] == "asked" { return true }
         if answer["Consul"] == "away", !self.isForced {
             throw unchanged(
-                "Consul's servers are away or have no leader, so its agent could not answer. If this machine reaches them, add -force"
+                "Consul's servers are away or have no leader, so its agent could not respond. If this machine reaches them, add -force"
             )
         }
         return false

@@ -156,6 +156,10 @@ public struct APIClient: AgentAPI {
             return self.reason(cause)
         case NIOSSLError.handshakeFailed(let cause) where "\(cause)".contains("CERTIFICATE_VERIFY_FAILED"):
             return "the agent's certificate has expired, or is signed by an unknown authority" + self.adviceWithoutTrust
+        case NIOSSLError.handshakeFailed(let cause) where "\(cause)".contains("WRONG_VERSION_NUMBER"):
+            return "the port does not speak TLS\nIf it is the HTTP port, use http:// in the address."
+        case WebError.unanswered where self.base.hasPrefix("http://"):
+            return "the agent closed the connection\nIf this is the HTTPS port, use https:// in the address."
         case WebError.unanswered, WebError.cutOff:
             return "the agent closed the connection"
         default:

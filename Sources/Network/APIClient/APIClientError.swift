@@ -31,7 +31,7 @@ public enum APIClientError: Error, Sendable, Equatable, CustomStringConvertible 
                 (failing.map { "\($0): " } ?? "") + "Unexpected response code: \(refusal.status) (\(refusal.text))"
                     + (refusal.status == 429 && refusal.text.isEmpty
                         ? ": the agent's limits.rpc_rate is used up, try again later" : "")
-            case .unreadable(let reason): "Error reading the agent's answer: \(reason)"
+            case .unreadable(let reason): "Error reading the agent's response: \(reason)"
             }
         return Redaction.of(text)
     }

@@ -137,7 +137,7 @@ public struct AWSMachine {
 
     private static func credentials(_ parts: [String?], from origin: String) throws -> AWSCredentials {
         guard let found = AWSCredentials(id: parts[0], secret: parts[1], token: parts[2]) else {
-            throw AWSError("the answer of \(origin) has no credentials")
+            throw AWSError("the response of \(origin) has no credentials")
         }
         return found
     }

@@ -81,7 +81,7 @@ public struct AWSSession {
     }
 
     private func unreadable(_ action: String) -> AWSError {
-        AWSError("\(action) at \(self.url.authority): the answer is not that of AWS; check the endpoint")
+        AWSError("\(action) at \(self.url.authority): the response is not that of AWS; check the endpoint")
     }
 
     // MARK: - Addresses

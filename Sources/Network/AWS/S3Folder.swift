@@ -276,7 +276,7 @@ public struct S3Folder: Sendable {
     }
 
     private func unreadable(_ action: String) -> AWSError {
-        self.failure(action, "the answer is not that of S3; check the endpoint")
+        self.failure(action, "the response is not that of S3; check the endpoint")
     }
 }
 

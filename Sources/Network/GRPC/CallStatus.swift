@@ -33,10 +33,10 @@ public enum CallStatus {
     static func answered(_ headers: HPACKHeaders) -> GRPCError? {
         let status = headers.first(name: ":status") ?? "200"
         guard status == "200" else {
-            return .status(self.code(ofHTTP: status), "the server answered with HTTP status \(status)")
+            return .status(self.code(ofHTTP: status), "the server responded with HTTP status \(status)")
         }
         guard let type = headers.first(name: "content-type") else { return nil }
-        return RequestHead.isGRPC(type) ? nil : .status(.unknown, "the server answered with \(type)")
+        return RequestHead.isGRPC(type) ? nil : .status(.unknown, "the server responded with \(type)")
     }
 
     /// gRPC's own table for HTTP responses that do not come from gRPC, but for example from a proxy.

@@ -34,7 +34,7 @@ final class ClientStream: MessageStream, @unchecked Sendable {
                 self.opening = done
                 self.deadline = timeout.map { timeout in
                     self.eventLoop.scheduleTask(in: timeout) {
-                        self.fail(.status(.deadlineExceeded, "no answer before the deadline"))
+                        self.fail(.status(.deadlineExceeded, "no response before the deadline"))
                     }
                 }
                 connect()

@@ -58,11 +58,11 @@ public struct GRPCClient: Sendable {
                 // If a server responds without reading the message, its status explains why.
                 try? await call.stream.send(message, isLast: true)
                 guard let answer = try await call.next() else {
-                    throw GRPCError.status(.internalError, "the server did not answer")
+                    throw GRPCError.status(.internalError, "the server did not respond")
                 }
                 // The call has succeeded only after the server has sent its status.
                 guard try await call.next() == nil else {
-                    throw GRPCError.status(.internalError, "the server answered twice")
+                    throw GRPCError.status(.internalError, "the server responded twice")
                 }
                 return answer
             }

@@ -72,7 +72,8 @@ final class ServerConnection: ChannelInboundHandler {
         self.timer = self.eventLoop.assumeIsolated().scheduleTask(in: self.settings.answerMax) {
             if self.lastRead > asked { return self.listen(for: self.settings.silenceMax, then: self.ask) }
             self.logger.info(
-                "closed a gRPC connection, because its client does not answer", metadata: ["address": "\(self.address)"]
+                "closed a gRPC connection, because its client does not respond",
+                metadata: ["address": "\(self.address)"]
             )
             self.context?.close(promise: nil)
         }

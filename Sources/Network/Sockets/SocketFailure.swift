@@ -14,7 +14,7 @@ public enum SocketFailure {
             return connection.connectionErrors.first.map { self.text($0.error) }
                 ?? (connection.dnsAError as? NameLookupError)?.description ?? "no such host \(connection.host)"
         case ChannelError.connectTimeout(_):
-            return "no answer in time"
+            return "no response in time"
         default:
             guard let reason = self.tlsReason(error) else { return "\(error)" }
             return "TLS failed: " + reason.lowercased().replacing("_", with: " ")

@@ -149,7 +149,7 @@ public struct ReplyReader: Sendable {
         if line.isEmpty { return try self.begin() }
         try FieldLine.read(line, into: &self.head.headers)
         if self.head.headers.all.count > self.limits.fields {
-            throw .malformed("the answer's header has more than \(self.limits.fields) fields")
+            throw .malformed("the response's header has more than \(self.limits.fields) fields")
         }
         return nil
     }
@@ -197,7 +197,7 @@ public struct ReplyReader: Sendable {
         let piece = input[..<end]
         guard self.line.count + piece.count <= limit else {
             throw .malformed(
-                self.isInBody ? "header line too long" : "the answer's header exceeds \(self.limits.headBytes) bytes")
+                self.isInBody ? "header line too long" : "the response's header exceeds \(self.limits.headBytes) bytes")
         }
         self.line.append(contentsOf: piece)
         input = input[end...]

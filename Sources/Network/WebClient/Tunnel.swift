@@ -39,9 +39,9 @@ final class Tunnel: ChannelInboundHandler {
             guard case .head(let head)? = try self.reader.next(&input) else { return }
             let code = head.status.code
             // Only the code is shown, because a proxy's own words may repeat the credentials.
-            self.end((200..<300).contains(code) ? nil : .unsendable("it answers CONNECT with the status \(code)"))
+            self.end((200..<300).contains(code) ? nil : .unsendable("it responds to CONNECT with the status \(code)"))
         } catch {
-            self.end(.unsendable("its answer to CONNECT is not HTTP"))
+            self.end(.unsendable("its response to CONNECT is not HTTP"))
         }
     }
 

@@ -43,7 +43,7 @@ extension WebError: CustomStringConvertible {
         case .unanswered: "EOF"
         case .cutOff: "unexpected EOF"
         case .redirected(let count): "stopped after \(count) redirects"
-        case .tooLong(let limit): "the answer is longer than \(limit) bytes"
+        case .tooLong(let limit): "the response is longer than \(limit) bytes"
         case .proxy(let address, let cause): "the proxy \(address): \(cause)"
         }
     }

@@ -26,7 +26,7 @@ extension BackupStatus {
                 finding(
                     "backup-old", [],
                     "\(state) One is due every \(GoDuration.format(.seconds(schedule.intervalSeconds))).",
-                    "Backups need a leader and a store that answers. The logs of the servers say what they wait for.")
+                    "Backups need a leader and a store that responds. The logs of the servers say what they wait for.")
             ]
         } else if let last = self.last, let reason = last.notDeleted {
             remarks.findings = [

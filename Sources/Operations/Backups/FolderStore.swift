@@ -98,7 +98,7 @@ struct FolderStore: BackupStore {
         -> Value
     {
         guard Self.pending.load(ordering: .relaxed) < Self.pendingMax else {
-            throw BackupError("\(Self.pendingMax) earlier calls to the folder still hang: check its mount")
+            throw BackupError("\(Self.pendingMax) earlier calls to the directory still hang: check its mount")
         }
         Self.pending.add(1, ordering: .relaxed)
         let (results, sender) = AsyncStream.makeStream(of: Result<Value, any Error>.self)
@@ -109,13 +109,13 @@ struct FolderStore: BackupStore {
         }
         let alarm = Task {
             try await Task.sleep(for: .seconds(Self.timeLimit))
-            sender.yield(.failure(BackupError("the folder has not answered within \(Self.timeLimit) s")))
+            sender.yield(.failure(BackupError("the directory has not responded within \(Self.timeLimit) s")))
         }
         defer { alarm.cancel() }
         do {
             for await result in results { return try result.get() }
         } catch StorageError.fatal(let text) {
-            let advice = ". Under systemd, add the folder to ReadWritePaths"
+            let advice = ". Under systemd, add the directory to ReadWritePaths"
             throw BackupError(text + (text.hasSuffix(systemReason(EROFS)) ? advice : ""))
         }
         throw CancellationError()

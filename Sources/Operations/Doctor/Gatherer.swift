@@ -88,7 +88,7 @@ public struct Gatherer: DoctorAPI {
         let answers: [PeerResponse?] = [try? await whole.get(), first]
         guard
             let answer = answers.lazy.compactMap({ MeshWire.decode(ServerAnswer.self, $0?.http.body ?? .init()) }).first
-        else { return .failed(CallFailure(first.error.isEmpty ? "its answer can't be read" : first.error)) }
+        else { return .failed(CallFailure(first.error.isEmpty ? "its response can't be read" : first.error)) }
         return .answered(answer)
     }
 

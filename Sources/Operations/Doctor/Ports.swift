@@ -89,7 +89,7 @@ extension CallFailure {
             let mismatches: [RefusalCode: Mismatch] = [.serverOldKey: .oldKey, .dates: .dates, .distrusted: .distrust]
             self.init(reason, mismatch: mismatches[code])
         case .connectionLost(let reason, _): self.init(reason)
-        case .timedOut, .cancelled: self.init("no answer in time")
+        case .timedOut, .cancelled: self.init("no response in time")
         case .invalidAddress, .invalidSetting, .unknownHost, .thisNode, .overloaded, .requestTooLarge, .shutDown, .tls,
             .bind, .joinRefused:
             self.init("\(error)")

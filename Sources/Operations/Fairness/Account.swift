@@ -18,7 +18,7 @@ public final class Account: Sendable {
         case requestBytes = "memory for request bodies"
         case responseBytes = "memory for unread responses"
         case waits = "slots for open requests"
-        case questions = "slots for DNS questions"
+        case questions = "slots for DNS queries"
         case writes = "the queue of writes"
         case rate = "the configured request rate"
     }

@@ -42,7 +42,7 @@ struct AccessModeFile: Sendable {
         if text == AccessMode.unknown { return nil }
         if let mode = AccessMode(rawValue: text) { return mode }
         self.logger.warning(
-            "can't read whether the servers have access control; this agent assumes so until a server answers",
+            "can't read whether the servers have access control; this agent assumes so until a server responds",
             metadata: ["file": "\(self.path)"])
         return .deny
     }

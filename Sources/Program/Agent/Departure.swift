@@ -41,7 +41,7 @@ final class Departure: Sendable {
         switch self.state.withLock({ $0.outcome }) {
         case .success: return
         case .failure(let error): reason = "\(error)"
-        case nil: reason = "no answer in time"
+        case nil: reason = "no response in time"
         }
         guard case .server = self.role else {
             throw .failed(

@@ -30,7 +30,7 @@ struct StoredRightsFile: Sendable {
             return try StoredCallers(lifetime: self.lifetime, bytes: bytes)
         } catch {
             self.logger.warning(
-                "can't read the stored rights of tokens; they don't work here until a server answers",
+                "can't read the stored permissions of tokens; they don't work here until a server responds",
                 metadata: ["file": "\(self.path)", "reason": "\(error)"])
             return StoredCallers(lifetime: self.lifetime)
         }
@@ -51,7 +51,8 @@ struct StoredRightsFile: Sendable {
             }
             if let complaint, complaint != before {
                 self.logger.warning(
-                    "can't store the rights of tokens", metadata: ["file": "\(self.path)", "reason": "\(complaint)"])
+                    "can't store the permissions of tokens",
+                    metadata: ["file": "\(self.path)", "reason": "\(complaint)"])
             }
             // Many new tokens lead to one write.
             try? await Task.sleep(nanoseconds: 100_000_000)

@@ -27,7 +27,7 @@ struct TokenKeys: Sendable {
             }
             let answer = try await self.published.load(publisher.url, authorities: authorities)
             guard let set = TokenProvider.publicKeys(in: answer) else {
-                throw AgentFailure("its answer is no JSON Web Key Set with a public key")
+                throw AgentFailure("its response is no JSON Web Key Set with a public key")
             }
             return set
         }

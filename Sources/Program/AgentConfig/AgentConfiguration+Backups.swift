@@ -27,14 +27,14 @@ extension AgentConfiguration {
         for (key, block) in Self.destinations("local_storage", reader) {
             guard let path = block.text("path") else { continue }
             if path.hasPrefix(S3Location.scheme) {
-                throw .invalid(key: "\(key).path", why: "must be a folder; for S3, use aws_storage", place: nil)
+                throw .invalid(key: "\(key).path", why: "must be a directory; for S3, use aws_storage", place: nil)
             }
             places.append((key, .folder(path.hasPrefix("/") ? path : "\(machine.workingDirectory)/\(path)")))
         }
         self.backupPlace = places.first?.place
         guard self.server else { return warn(Self.block, "only servers make backups") }
         guard let first = places.first else {
-            return warn(Self.block, "name a folder in local_storage.path, or a bucket in aws_storage.s3_bucket")
+            return warn(Self.block, "name a directory in local_storage.path, or a bucket in aws_storage.s3_bucket")
         }
         if interval == .zero { return warn(Self.block, "its interval is 0; serai snapshot save makes one backup") }
         for other in places.dropFirst() { warn(other.key, "backups go to one place, \(first.place)") }

@@ -87,7 +87,9 @@ extension AgentConfiguration {
     private func checkSecrets(_ no: Complain) {
         let slots = self.accessTokens
         if !slots.recovery.isEmpty, [slots.standard, slots.agent, slots.dns].contains(slots.recovery) {
-            no("acl.tokens.agent_recovery", "must differ from the other tokens, because its rights would hide theirs")
+            no(
+                "acl.tokens.agent_recovery",
+                "must differ from the other tokens, because its permissions would hide theirs")
         }
         if self.joinToken != nil, self.joinTokenFile != nil {
             no("join_token", "and join_token_file are both set; remove one")

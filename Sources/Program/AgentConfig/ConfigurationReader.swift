@@ -103,7 +103,7 @@ struct ConfigurationReader {
     }
 
     private static func failure(_ error: FileFailure) -> AgentConfigurationError {
-        .unreadable(path: error.path, why: error.isMissing ? "no such file or folder" : error.reason.lowercased())
+        .unreadable(path: error.path, why: error.isMissing ? "no such file or directory" : error.reason.lowercased())
     }
 
     // MARK: layers

@@ -167,7 +167,7 @@ struct DockerProber: Prober {
             let body = try await response.body.collect(upTo: 65_536)
             return (response.status.code, Array(body.readableBytesView))
         } catch WebError.tooLong {
-            throw Refused(text: "\(title): the engine's answer is too long")
+            throw Refused(text: "\(title): the engine's response is too long")
         }
     }
 

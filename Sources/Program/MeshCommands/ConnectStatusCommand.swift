@@ -20,7 +20,7 @@ struct ConnectStatus: AsyncParsableCommand {
         if proxies.isEmpty { return Output.line("No Envoy is connected to this agent.") }
         let types = ["clusters", "endpoints", "listeners", "routes", "secrets"]
         var rows = [
-            ["Proxy", "Envoy", "Since", "Last answer"] + types.map { $0.prefix(1).uppercased() + $0.dropFirst() }
+            ["Proxy", "Envoy", "Since", "Last response"] + types.map { $0.prefix(1).uppercased() + $0.dropFirst() }
         ]
         for proxy in proxies {
             let answer = proxy.Connected == false ? "refused" : proxy.LastAnswer

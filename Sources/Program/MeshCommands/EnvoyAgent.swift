@@ -151,7 +151,7 @@ struct EnvoyAgent: Sendable {
         do {
             return try answer.decoded(Answer.self)
         } catch {
-            throw CommandFailure("Error reading \(what): its answer is not what was expected")
+            throw CommandFailure("Error reading \(what): its response is not what was expected")
         }
     }
 }

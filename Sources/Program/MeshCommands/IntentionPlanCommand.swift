@@ -45,7 +45,7 @@ struct IntentionPlan: AsyncParsableCommand {
         }
         if self.api.format == .json { return Output.line(try JSONText.indented(rows)) }
         for name in answer.MissingServers {
-            Output.error("The calls that \(name) knows are missing: it does not answer.")
+            Output.error("The calls that \(name) knows are missing: it does not respond.")
         }
         if answer.Pairs.isEmpty {
             return Output.line("No calls are known. Sidecars count them since their last start.")
@@ -61,7 +61,7 @@ struct IntentionPlan: AsyncParsableCommand {
             .GET, "/v1/config/service-intentions", failing: "Error reading the intentions")
         // A document must be an object.
         let bytes = Array(#"{"Entries":"#.utf8) + answer.body + Array("}".utf8)
-        let value = try HCLDocument.parse(bytes, syntax: .json, file: "the answer")
+        let value = try HCLDocument.parse(bytes, syntax: .json, file: "the response")
         guard case .list(let list)? = value["Entries"]?.content else { return [] }
         return try list.map { try Self.entry($0) }
     }

@@ -94,10 +94,24 @@ public struct APIOptions: ParsableArguments, Sendable {
         client.datacenter = self.datacenter
         client.stale = self.stale
         client.adviceWithoutAgent =
-            "\nIs an agent running there? \(Invocation.programName) agent -dev starts one; "
-            + "use -http-addr or CONSUL_HTTP_ADDR for another address."
+            "\nIs an agent running there? Start it with sudo systemctl start serai, "
+            + "or with \(Invocation.programName) agent -dev on a development machine.\n"
+            + "Use -http-addr or CONSUL_HTTP_ADDR for another address."
         client.adviceWithoutTrust = "\nName the certificate of its CA with -ca-file or CONSUL_CACERT."
         client.observe = { LeaderWarning.show(for: $0) }
+        return client
+    }
+
+    /// A client for a list that ACLs filter. It tells the user when the list may be empty only for lack of a token.
+    public func listingClient() throws -> APIClient {
+        var client: APIClient = try self.client()
+        guard client.token?.isEmpty ?? true else { return client }
+        client.observe = { [observe = client.observe] reply in
+            observe(reply)
+            let isEmpty: Bool = reply.status == 404 || ["[]", "{}", "null"].contains(reply.text.trimmed)
+            guard isEmpty, reply.headers["x-consul-default-acl-policy"] == "deny" else { return }
+            Output.error("No token was sent, so ACLs may hide results. Use -token-file or CONSUL_HTTP_TOKEN_FILE.")
+        }
         return client
     }
 

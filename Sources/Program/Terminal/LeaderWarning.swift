@@ -14,7 +14,7 @@ public enum LeaderWarning {
         // Refusals have these headers, too, but no age.
         guard status == 200 || milliseconds > 0 else { return nil }
         let age: String = GoDuration.format(.seconds(max(1, UInt64(milliseconds) / 1000)))
-        return "Warning: The cluster has no leader, or this agent reaches none. This answer is \(age) old.\n"
+        return "Warning: The cluster has no leader, or this agent reaches none. This response is \(age) old.\n"
             + "On a server, \(Invocation.programName) operator raft list-peers shows which servers are missing."
     }
 

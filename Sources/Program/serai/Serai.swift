@@ -86,6 +86,7 @@ public struct Serai: AsyncParsableCommand {
             return failure.code
         } catch let failure as APIClientError {
             Output.error(failure.description)
+            if let hint = hint(for: failure.refusal?.cause) { Output.error(hint) }
             return 1
         } catch {
             let code = tell(error)
@@ -94,6 +95,15 @@ public struct Serai: AsyncParsableCommand {
                 arguments.starts(with: $0)
             }
             return code != 0 && isQuestion ? 2 : code
+        }
+    }
+
+    /// Explains the errors whose text is Consul's, and names no remedy.
+    private static func hint(for cause: AgentRefusal.Cause?) -> String? {
+        switch cause {
+        case .noLeader?, .noServers?: "Run \(Invocation.programName) doctor to find the cause."
+        case .aclNotFound?: "The token is unknown, was deleted, or has expired."
+        default: nil
         }
     }
 

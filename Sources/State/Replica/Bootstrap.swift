@@ -100,7 +100,7 @@ public struct Bootstrap: Sendable {
             members.append(answer.member)
         }
         guard members.count == self.expect else {
-            return .wait("\(members.count) of \(self.expect) expected servers have answered")
+            return .wait("\(members.count) of \(self.expect) expected servers have responded")
         }
         guard generation == self.generation else {
             return .wait("another server is also creating the cluster: trying again")
@@ -119,7 +119,7 @@ public struct Bootstrap: Sendable {
                 let name = promise.configuration.member(promise.founder)?.name
                 guard members.contains(where: { $0.name == name }) else {
                     return .wait(
-                        "\(name ?? promise.founder.description) has begun to create the cluster, but does not answer")
+                        "\(name ?? promise.founder.description) has begun to create the cluster, but does not respond")
                 }
                 self.promise = nil
                 return .forget

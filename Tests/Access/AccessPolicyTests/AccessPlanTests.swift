@@ -44,7 +44,7 @@ import Units
                 }
 
                 """)
-        #expect(plan.notes == ["app/: 12 keys were used here, so the rule is for the whole folder."])
+        #expect(plan.notes == ["app/: 12 keys were used here, so the rule is for the whole prefix."])
     }
 
     @Test("A narrow rule never takes away what a wider one gives")

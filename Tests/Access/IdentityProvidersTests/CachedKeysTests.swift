@@ -100,7 +100,7 @@ import Testing
         let cut = key.replacing(#""x":""#, with: #""x":"AA"#)
         let texts: [(String, Int, String)] = [
             ("", 200, "its keys are not a JSON Web Key Set"), ("{}", 200, "its keys are not a JSON Web Key Set"),
-            (#"{"keys":[\#(key)]}"#, 500, "it answers with the status 500"),
+            (#"{"keys":[\#(key)]}"#, 500, "it responds with the status 500"),
             (
                 #"{"keys":[\#(Array(repeating: key, count: 101).joined(separator: ","))]}"#, 200,
                 "it has more than 100 keys"

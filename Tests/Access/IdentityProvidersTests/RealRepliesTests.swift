@@ -44,11 +44,11 @@ import Units
         #expect(try ProviderClient.decoded(large, "gzip").count == most.count)
         #expect(try ProviderClient.decoded(one + packed([2]), "X-Gzip") == [1, 2])
         #expect(try ProviderClient.decoded([], "gzip") == [] && ProviderClient.decoded([1], "identity") == [1])
-        #expect(throws: IdentityError.provider("the answer is longer than 1048576 bytes")) {
+        #expect(throws: IdentityError.provider("the response is longer than 1048576 bytes")) {
             try ProviderClient.decoded(large + one, "gzip")
         }
         for damaged in [Array(one.dropLast()), one + [1], [1, 2, 3], Array(repeatElement(one, count: 17).joined())] {
-            #expect(throws: IdentityError.provider("its answer is damaged gzip")) {
+            #expect(throws: IdentityError.provider("its response is damaged gzip")) {
                 try ProviderClient.decoded(damaged, "gzip")
             }
         }

@@ -37,6 +37,6 @@ import Units
         #expect(ServerRemoval.obstacle(to: [NodeID(3)], among: self.servers()) == nil)
         #expect(ServerRemoval.obstacle(to: [NodeID(2)], among: self.servers(recovering: 2)) == nil)
         let obstacle = ServerRemoval.obstacle(to: [NodeID(3)], among: self.servers(recovering: 2))
-        #expect(obstacle?.contains("no majority without server-2") == true)
+        #expect(obstacle?.contains("no quorum without server-2") == true)
     }
 }

@@ -79,7 +79,7 @@ import Units
 
     @Test func anAnswerWithoutRootsIsAnError() async {
         let errors: [UInt32: ClusterError] = [
-            200: .refused(.failed, "the server's answer can't be read"),
+            200: .refused(.failed, "the server's response can't be read"),
             403: .refused(.denied, "no"), 429: .overloaded(leaderOnly: false),
         ]
         for (status, error) in errors {

@@ -93,7 +93,7 @@ import WebClient
             return (200, "")
         }.surroundings()
         surroundings.timeLimit = .milliseconds(50)
-        #expect(await found("provider=aws tag_key=k", surroundings) == "AWS has not answered completely within 50ms")
+        #expect(await found("provider=aws tag_key=k", surroundings) == "AWS has not responded completely within 50ms")
     }
 
     @Test func theItemsEndpointWinsOverThatOfTheService() async {

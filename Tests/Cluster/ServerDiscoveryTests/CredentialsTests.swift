@@ -108,7 +108,7 @@ import WebClient
         (["AWS_EC2_METADATA_DISABLED": "true"], "none of the instance's role: AWS_EC2_METADATA_DISABLED is set"),
         (["AWS_EC2_METADATA_V1_DISABLED": "true"], "none of the instance's role: 127.0.0.1:2: status 404"),
         (["AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://127.0.0.1:3/full"], "127.0.0.1:3: status 403"),
-        (["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/CANARY"], "the answer of 127.0.0.1:3 has no credentials"),
+        (["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/CANARY"], "the response of 127.0.0.1:3 has no credentials"),
         (["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "CANARY"], "must begin with /"),
         (["AWS_PROFILE": "missing"], "has the profile missing"), (["AWS_PROFILE": "assuming"], "can't use role_arn"),
         (["AWS_WEB_IDENTITY_TOKEN_FILE": "/nowhere", "AWS_ROLE_ARN": "r"], "/nowhere: No such file"),

@@ -15,7 +15,7 @@ import Units
     @Test func aServerWaitsUntilEveryExpectedServerHasAnswered() {
         var bootstrap = Bootstrap(me: self.member(1), expect: 3, promise: nil)
         let step = bootstrap.round([self.answer(2)], asked: 0)
-        #expect(step == .wait("2 of 3 expected servers have answered"))
+        #expect(step == .wait("2 of 3 expected servers have responded"))
         #expect(bootstrap.promise == nil)
     }
 

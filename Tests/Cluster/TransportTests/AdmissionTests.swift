@@ -365,7 +365,7 @@ import Units
         let identity = try server.cluster.identity(.server, "node-5", 5)
         let cases: [([PeerFrame], String)] = [
             ([RawClient.hello(identity)], "a second greeting arrived"),
-            ([response], "an answer arrived, but no request was sent"),
+            ([response], "a response arrived, but no request was sent"),
             ([unnumbered], "a request without a number arrived"),
             ([numbered, numbered], "call number 4 is used twice"),
             ([badRaft], "malformed Raft message: unknown kind of Raft message"),

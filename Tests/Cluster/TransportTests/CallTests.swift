@@ -173,7 +173,7 @@ import Units
         let connection = try client.pool.connection(to: server.address)
         for _ in 0..<3 { connection.call(httpRequest(), timeout: .seconds(600)) { _ in } }
         let error = try #require(await callFailure(connection))
-        #expect(error == .overloaded("3 requests are already waiting for an answer"))
+        #expect(error == .overloaded("3 requests are already waiting for a response"))
         #expect(error.surelyNotSent)
         client.pool.shutdown()
         await server.stop()

@@ -53,7 +53,7 @@ import Units
             return .success([])
         }
         for _ in 0..<20 {
-            await #expect(throws: TransportError.unknownHost("silent", reason: "no name server answered in time")) {
+            await #expect(throws: TransportError.unknownHost("silent", reason: "no name server responded in time")) {
                 try await lookups.places(of: "silent:1", within: .milliseconds(5))
             }
         }

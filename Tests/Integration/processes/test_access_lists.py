@@ -76,7 +76,7 @@ def try_services():
     refused("services register -name db", "app")
     expect("services register -name db", "Registered service: db\n", token="first")
     eventually(lambda: expect("catalog services", "consul\ndb\nweb\n", token="app"))
-    said(serai("catalog services"), "")
+    said(serai("catalog services"), "", None if CONSUL else containing("No token was sent"))
     refused("services deregister -id db", "app")
     expect("services deregister -id web", "Deregistered service: web\n", token="app")
 
@@ -115,6 +115,8 @@ def test_from_the_first_token_on(start, folder):
         try_explanations(accessor)
     expect(f"acl token delete -id {accessor[:8]}", f'Token "{accessor}" deleted successfully\n', token="first")
     refused("kv get app/a", "app", why="ACL not found")
+    if not CONSUL:
+        refused("kv get app/a", "app", why="was deleted, or has expired")
 
 
 def test_with_a_token_from_the_configuration(start, folder):

@@ -166,6 +166,11 @@ def test_addresses(key):
     fails("kv get -http-addr=127.0.0.1:9 a", containing("connection refused\nIs an agent running there?"))
 
 
+def test_connection_errors_have_hints():
+    fails("kv get -http-addr=127.0.0.1:9 a", containing("systemctl start serai"))
+    fails("kv get -http-addr=https://127.0.0.1:8500 a", containing("use http:// in the address"))
+
+
 def test_the_program_may_be_called_consul(folder, key):
     (folder / "consul").symlink_to(SERAI)
     expect(f"kv get {key}", "hi\n", program=folder / "consul")

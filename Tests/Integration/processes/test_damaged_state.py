@@ -8,7 +8,7 @@ import struct
 
 from harness import PRODUCTION, Cluster, eventually, run
 
-OUTVOTED = "differs from that of the majority"
+OUTVOTED = "differs from that of a quorum"
 
 
 def rewrite_log(server, old, new):

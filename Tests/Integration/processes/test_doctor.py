@@ -70,7 +70,7 @@ def test_a_paused_server_is_named_by_the_others_and_its_own_command_gives_up(clu
     for node in (cluster.agent(), other):
         finding = doctor.finds(node, "server-unreachable", paused, token=reader, only=True, Command="restart")
         assert finding["Command"] == f"ssh {paused.host} sudo systemctl restart serai"
-    doctor.finds(paused, "doctor-failed", token=reader, Summary="does not answer in time")
+    doctor.finds(paused, "doctor-failed", token=reader, Summary="does not respond in time")
     advice.follow(cluster, other, finding)
     doctor.is_well(cluster.agent(), reader)
 
@@ -78,7 +78,9 @@ def test_a_paused_server_is_named_by_the_others_and_its_own_command_gives_up(clu
 def test_the_agent_that_is_asked_hangs_or_is_down(cluster, reader):
     agent = cluster.agent()
     agent.send(signal.SIGSTOP)
-    advice.follow(cluster, agent, doctor.finds(agent, "doctor-failed", token=reader, Summary="does not answer in time"))
+    advice.follow(
+        cluster, agent, doctor.finds(agent, "doctor-failed", token=reader, Summary="does not respond in time")
+    )
     doctor.is_well(agent, reader)
     agent.kill()
     advice.follow(cluster, agent, doctor.finds(agent, "doctor-failed", token=reader, Summary="connection refused"))

@@ -94,7 +94,7 @@ def test_all_servers_hang_and_then_are_down(folder):
         for server in cluster.servers:
             server.send(signal.SIGSTOP)
         finding = doctor.finds(cluster.agent(), "no-server", Command="journalctl")
-        eventually(lambda: advice.follow(cluster, cluster.agent(), finding), lambda log: "no answer in time" in log)
+        eventually(lambda: advice.follow(cluster, cluster.agent(), finding), lambda log: "no response in time" in log)
         for server in cluster.servers:
             server.kill()
         finding = doctor.finds(cluster.agent(), "no-server", Command="for host in")

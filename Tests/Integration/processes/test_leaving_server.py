@@ -41,7 +41,7 @@ def test_no_command_removes_a_server_that_the_quorum_needs(cluster):
     remove = ["operator", "raft", "remove-peer", "-id", ids[living.name]]
     for server, words in [(living, ["leave"]), (leader, ["leave"]), (living, remove), (leader, remove)]:
         done = server.serai(*words, check=False)
-        assert done.returncode == 1 and f"no majority without {dead}" in done.stderr, done
+        assert done.returncode == 1 and f"no quorum without {dead}" in done.stderr, done
         assert living.put("/v1/kv/after", 1) and len(leader.voters()) == 3
     dead.start()
 

@@ -56,7 +56,7 @@ def test_commands_say_that_there_is_no_leader_and_how_old_their_answer_is(cluste
     others = [server for server in cluster.servers if server is not survivor]
     for server in others:
         server.kill()
-    warning = r"Warning: The cluster has no leader.* This answer is \d+\w+ old"
+    warning = r"Warning: The cluster has no leader.* This response is \d+\w+ old"
     done = eventually(lambda: survivor.serai("members"), lambda done: done.stdout.count("failed") == 2)
     assert re.match(warning, done.stderr)
     assert re.search(rf"{survivor.name} .* alive", done.stdout)

@@ -85,7 +85,7 @@ def test_a_provider_is_reached_through_the_proxy_and_trusted_by_its_issuing_ca(o
 def test_a_refusal_of_the_proxy_is_told_without_the_password(cluster, outcome, proxy, monkeypatch):
     monkeypatch.setattr(proxy, "password", "another")
     refusal = outcome("id.test").text
-    assert refusal.endswith(f"the proxy 127.0.0.1:{proxy.server_port}: it answers CONNECT with the status 407")
+    assert refusal.endswith(f"the proxy 127.0.0.1:{proxy.server_port}: it responds to CONNECT with the status 407")
     eventually(lambda: any(node.logged("status 407") for node in cluster.servers), what="a server logs the refusal")
     assert not any(node.logged("sesame") for node in cluster.nodes)
 

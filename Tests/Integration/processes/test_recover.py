@@ -168,7 +168,7 @@ def test_one_of_three_servers_becomes_a_new_cluster(cluster, folder):
     assert code and "needs no recovery" in text
     first.kill()
     code, text = recover("-data-dir", first.data, "-allow-data-loss")
-    assert code and re.search("are a majority|needs no recovery", text)
+    assert code and re.search("are a quorum|needs no recovery", text)
     second.kill()
     copies = [shutil.copytree(server.data, folder / server.name) for server in cluster.servers]
     try_what_could_lose_data(cluster, folder, *copies)

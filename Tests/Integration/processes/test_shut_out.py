@@ -160,7 +160,7 @@ def test_a_server_is_not_shut_out_at_the_cost_of_the_majority(cluster):
     dead.kill()
     eventually(lambda: not leader.ask("/v1/operator/autopilot/health").ok)
     eventually(lambda: leader.get(f"/v1/health/node/{dead}")[0]["Status"] == "critical")
-    assert f"no majority without {dead}" in leader.serai("cluster", "shut-out", living.name, check=False).stderr
+    assert f"no quorum without {dead}" in leader.serai("cluster", "shut-out", living.name, check=False).stderr
     assert "Its certificate is refused" in leader.serai("cluster", "shut-out", dead.name).stdout
     assert leader.voters() == sorted([leader.name, living.name])
     # A single server has no leader, and refuses it all the same.

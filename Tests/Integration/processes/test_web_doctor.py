@@ -23,7 +23,7 @@ def looks(page):
 def test_without_the_right_the_page_says_so_and_does_not_ask(browser, cluster):
     browser.expect("403.*/v1/operator/servers$")
     page = Interface(browser, cluster.agent(), "now", cluster.token(READER))
-    page.shows("needs a token with the right operator:read", ".doctor")
+    page.shows("needs a token with the permission operator:read", ".doctor")
     assert looks(page) == 0
 
 
@@ -79,6 +79,6 @@ def test_nodes_and_servers_show_their_own_version_beside_that_of_consul(browser,
         page.until(f"{row}?.textContent.endsWith('{version}{own['Version']}')")
     page.visit("cluster")
     page.shows(own["SeraiVersion"], ".servers")
-    page.shows(f"they answer as {own['Version']}", "[aria-labelledby=versions]")
+    page.shows(f"they respond as {own['Version']}", "[aria-labelledby=versions]")
     page.click("5", "[aria-labelledby=versions] a")
     page.has("tbody a", 5)

@@ -179,7 +179,7 @@ def test_a_page_keeps_its_state_while_all_servers_are_lost_and_goes_on(browser, 
     page.headline("All is well")
     for server in cluster.servers:
         server.kill()
-    page.until("document.querySelector('#notes').textContent.startsWith('No answer from the servers since')", 60)
+    page.until("document.querySelector('#notes').textContent.startsWith('No response from the servers since')", 60)
     assert page.text("h1") == "All is well"
     # What would change something is off.
     page.click("Keys", "header a")

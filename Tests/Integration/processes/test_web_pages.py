@@ -96,10 +96,10 @@ def test_deleted_keys_and_folders_can_be_brought_back(browser, cluster):
     page.holds("#value", "one")
     assert stored(cluster, "old/draft") == b"one"
     page.load("kv/old/")
-    page.click("Delete folder")
+    page.click("Delete prefix")
     page.has("dialog button.main:disabled")
     page.type("old/")
-    page.click("Delete folder", "dialog button")
+    page.click("Delete prefix", "dialog button")
     page.shows("You deleted 2 keys")
     page.click("Bring them back")
     page.until("!document.querySelector('main').innerText.includes('You deleted')")
@@ -157,7 +157,7 @@ def test_the_pages_say_what_the_token_may_not_do(browser, cluster):
     page.has("#value[readonly]")
     page.shows("may read this key, but not change it")
     page.click("Cluster", "header a")
-    page.shows("need a token with the right operator:read")
+    page.shows("need a token with the permission operator:read")
 
 
 def test_a_failing_node_is_found_by_its_metadata(browser, cluster):
@@ -202,7 +202,7 @@ def test_the_page_cluster_tells_of_a_lost_server_and_its_return(browser, cluster
     # Every server has told its own figures.
     page.until(f"{elements('.servers tbody tr')}.filter(row => row.innerText.includes(' GB of ')).length == 3")
     cluster.servers[2].kill()
-    page.headline("server-3 does not answer")
+    page.headline("server-3 does not respond")
     page.shows("can lose no other server")
     cluster.servers[2].start()
     page.shows("can lose one server", "h1", seconds=60)

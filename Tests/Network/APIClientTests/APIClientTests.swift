@@ -55,7 +55,7 @@ private struct FixedAgent: AgentAPI {
             try await FixedAgent(status: 200, body: "{}").ask([String].self, "/v1/a")
         }
         #expect(error?.refusal == nil)
-        #expect(error?.description.hasPrefix("Error reading the agent's answer: ") == true)
+        #expect(error?.description.hasPrefix("Error reading the agent's response: ") == true)
     }
 
     @Test func anErrorShowsNoSecret() async {

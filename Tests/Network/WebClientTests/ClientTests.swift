@@ -226,7 +226,7 @@ func until(_ isSo: () -> Bool) async throws {
         let request = WebRequest("GET", try server.url())
         #expect(try await client().send(request).body.collect(upTo: 5).readableBytes == 5)
         let error = await failure { _ = try await client().send(request).body.collect(upTo: 4) }
-        #expect((error as? WebError)?.description == "the answer is longer than 4 bytes")
+        #expect((error as? WebError)?.description == "the response is longer than 4 bytes")
         try await server.close()
     }
 

@@ -92,8 +92,8 @@ import WebClient
     }
 
     @Test(arguments: [
-        ("HTTP/1.1 407 Not ada:p@ss\r\n\r\n", "it answers CONNECT with the status 407"),
-        ("ada:p@ss\r\n", "its answer to CONNECT is not HTTP"), ("HTTP/1.1 2", "EOF"),
+        ("HTTP/1.1 407 Not ada:p@ss\r\n\r\n", "it responds to CONNECT with the status 407"),
+        ("ada:p@ss\r\n", "its response to CONNECT is not HTTP"), ("HTTP/1.1 2", "EOF"),
     ])
     func aRefusalNamesTheProxyWithoutItsPassword(_ answer: String, _ reason: String) async throws {
         let proxy = try await RawServer { _ in [.send(answer), .close] }

@@ -128,16 +128,16 @@ private let untidyReplies: [(reply: String, expected: String)] = [
         limits.chunkLine = 100
         func ending(_ text: String) -> String { Reading(Array(text.utf8), limits: limits).ending }
         let long = String(repeating: "x", count: 1000)
-        #expect(ending(long + "x") == "the answer's header exceeds 1000 bytes")
-        #expect(ending("HTTP/1.1 200 OK\nX: \(long)\n\n") == "the answer's header exceeds 1000 bytes")
+        #expect(ending(long + "x") == "the response's header exceeds 1000 bytes")
+        #expect(ending("HTTP/1.1 200 OK\nX: \(long)\n\n") == "the response's header exceeds 1000 bytes")
         let lines = String(repeating: "X: \(long.prefix(100))\n", count: 9)
         #expect(ending("HTTP/1.1 200 OK\n\(lines)\n") == "closed")
-        #expect(ending("HTTP/1.1 200 OK\n\(lines)\(lines)\n") == "the answer's header exceeds 1000 bytes")
+        #expect(ending("HTTP/1.1 200 OK\n\(lines)\(lines)\n") == "the response's header exceeds 1000 bytes")
         let fields = String(repeating: "X:\n", count: 11)
-        #expect(ending("HTTP/1.1 200 OK\n\(fields)\n") == "the answer's header has more than 10 fields")
+        #expect(ending("HTTP/1.1 200 OK\n\(fields)\n") == "the response's header has more than 10 fields")
         let chunked = "HTTP/1.1 200 OK\nTransfer-Encoding: chunked\n\n"
         #expect(ending(chunked + "1;\(long)") == "header line too long")
-        #expect(ending(chunked + "0\n" + lines + lines) == "the answer's header exceeds 1000 bytes")
+        #expect(ending(chunked + "0\n" + lines + lines) == "the response's header exceeds 1000 bytes")
         let interim = String(repeating: "HTTP/1.1 102 Wait\n\n", count: 6)
         #expect(ending(interim) == "too many 1xx informational responses")
     }

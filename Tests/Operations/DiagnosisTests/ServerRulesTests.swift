@@ -50,7 +50,7 @@ import Testing
         ward.kill("s2")
         ward.loseLeader()
         let text = Report(forStranger: ward.seen)?.text() ?? ""
-        #expect(text.contains("10.0.0.1:8300 and 10.0.0.2:8300 do not answer"))
+        #expect(text.contains("10.0.0.1:8300 and 10.0.0.2:8300 do not respond"))
         #expect(!["s1", "s2", "s3", "a1", "/data"].contains { text.contains($0) })
     }
 
@@ -91,7 +91,7 @@ import Testing
         var ward = Ward()
         ward.asked = "s2"
         ward.answers["s1"] = nil
-        ward.unreached["s1"] = .failed(CallFailure("no answer in time"))
+        ward.unreached["s1"] = .failed(CallFailure("no response in time"))
         ward.cut("s2", "s1")
         #expect(ward.found == ["link-one-way s2,s1"])
     }

@@ -67,7 +67,7 @@ struct Ward {
         }
     }
 
-    mutating func cut(_ from: String, _ to: String, _ failure: CallFailure = CallFailure("no answer in time")) {
+    mutating func cut(_ from: String, _ to: String, _ failure: CallFailure = CallFailure("no response in time")) {
         self.link(from, to) { ($0.answered, $0.clock, $0.failure) = (0, nil, failure) }
     }
 

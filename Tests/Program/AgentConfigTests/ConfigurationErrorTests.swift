@@ -73,7 +73,7 @@ struct ConfigurationErrorTests {
 
     @Test func aFileThatIsNotThereIsNamedWhateverItsEnding() {
         for name in ["/nowhere/nosuch", "/nowhere/nosuch.hcl"] {
-            let expected = "\(name): can't be read: no such file or folder"
+            let expected = "\(name): can't be read: no such file or directory"
             #expect(complaint("-config-file", name) == expected)
             let found = AgentConfiguration.examine(paths: [name], machine: machine)
             #expect(found.problems.map(\.description) == [expected])
@@ -279,8 +279,8 @@ struct ConfigurationErrorTests {
 
     @Test func aFileThatIsMissingIsNamed() {
         #expect(
-            complaint("-config-file", "/nowhere/a.json") == "/nowhere/a.json: can't be read: no such file or folder")
-        #expect(complaint("-config-dir", "/nowhere") == "/nowhere: can't be read: no such file or folder")
+            complaint("-config-file", "/nowhere/a.json") == "/nowhere/a.json: can't be read: no such file or directory")
+        #expect(complaint("-config-dir", "/nowhere") == "/nowhere: can't be read: no such file or directory")
     }
 
     @Test func consulKeysThatMeanNothingHereBecomeWarnings() throws {

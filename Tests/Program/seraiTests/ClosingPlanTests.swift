@@ -92,7 +92,7 @@ import serai
         #expect(lines.count == 2 + 1 + Self.answer.refusals.count + 2)
         #expect(Self.answer.warnings.count == 1 && Self.answer.warnings[0].contains("old-1"))
         let none = DryRunAnswer(AccessObject(["Rights": .number("9")]))
-        #expect(none.text(since: "1h").contains("would refuse nothing of the last 1h (9 rights in use)"))
+        #expect(none.text(since: "1h").contains("would refuse nothing of the last 1h (9 permissions in use)"))
         let young = DryRunAnswer(AccessObject(["CoversPeriod": .bool(false), "RecordedSince": .string("noon")]))
         #expect(none.warnings.isEmpty && young.warnings.first?.contains("has begun its record at noon") == true)
     }

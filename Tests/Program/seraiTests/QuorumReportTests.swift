@@ -17,7 +17,7 @@ struct QuorumReportTests {
             Self.server(4, silent: .seconds(9), isVoter: false),
         ]
         let text = QuorumReport(servers, now: Self.now).text
-        #expect(text.hasPrefix("There is no leader: 2 of 3 voters can't be reached, and a majority is 2.\n"))
+        #expect(text.hasPrefix("There is no leader: 2 of 3 voters can't be reached, and quorum is 2.\n"))
         #expect(text.contains("\n  s2  10.0.0.2:8300  since 1970-01-12T13:45:10Z (1m30s)\n"))
         #expect(text.contains("\n  s3  10.0.0.3:8300  since 1970-01-12T13:46:35Z (5s)\n"))
         #expect(!text.contains("s4"))

@@ -24,7 +24,7 @@ public struct AccessPlan: Sendable, Equatable {
             }
             let match = Self.match(question)
             if use.isJoined, case .beginning(let folder) = match {
-                self.notes.append("\(folder): many keys were used here, so the rule is for all keys in this folder.")
+                self.notes.append("\(folder): many keys were used here, so the rule is for all keys with this prefix.")
             }
             let level = AccessLevel(question.action)
             if question.resource == .intention {
@@ -39,7 +39,7 @@ public struct AccessPlan: Sendable, Equatable {
                 let match: AccessRules.Match = item.keys == nil ? .exactly(item.name) : .beginning(item.name)
                 Self.raise(&levels, Key(resource: .key, match: match), to: AccessLevel(action))
                 guard let count = item.keys else { continue }
-                self.notes.append("\(item.name): \(count) keys were used here, so the rule is for the whole folder.")
+                self.notes.append("\(item.name): \(count) keys were used here, so the rule is for the whole prefix.")
             }
         }
         self.rules = AccessRules(Self.ordered(Self.settled(levels)))

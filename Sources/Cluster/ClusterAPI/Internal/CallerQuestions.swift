@@ -20,7 +20,7 @@ public enum CallerQuestions {
             throw .refused(FailureKind(status: answer.status), String(decoding: answer.body, as: UTF8.self))
         }
         guard let caller = Caller(wire: [UInt8](answer.body)) else {
-            throw .refused(.failed, "the server's answer about a token can't be read")
+            throw .refused(.failed, "the server's response about a token can't be read")
         }
         return caller
     }

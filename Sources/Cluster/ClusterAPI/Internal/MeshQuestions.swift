@@ -57,7 +57,7 @@ public struct ForwardedMeshQuestions: MeshQuestions {
                 mesh: FailureKind(status: response.status), text: String(decoding: response.body, as: UTF8.self))
         }
         guard let value = MeshWire.decode(Value.self, response.body) else {
-            throw .refused(.failed, "the server's answer can't be read")
+            throw .refused(.failed, "the server's response can't be read")
         }
         return value
     }

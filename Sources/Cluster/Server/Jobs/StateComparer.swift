@@ -63,14 +63,14 @@ struct StateComparer<Ports: MemberPorts>: RepeatedJob {
             return own
         case .outvoted:
             self.server.stop(
-                "its state at entry \(index) differs from that of the majority. Move its log aside, and it joins as a new server:\n  "
+                "its state at entry \(index) differs from that of a quorum. Move its log aside, and it joins as a new server:\n  "
                     + ServerFiles.putLogAside(of: self.server.nodeID, in: self.directory))
         case .againstLeader:
             let now: Instant = self.server.surroundings.now()
             self.dispute = self.dispute ?? (index, now)
             guard now.since(self.dispute?.since ?? now) >= Self.patience else { break }
             self.server.stop(
-                "its state at entry \(index) differs from the leader's, and no majority has either. Start all servers, so that one decides"
+                "its state at entry \(index) differs from the leader's, and no quorum has either. Start all servers, so that one decides"
             )
         case .undecided: break
         }

@@ -158,7 +158,7 @@ final class ReplicaLoop: Sendable {
     private func logProgress(of replica: Replica) {
         guard !replica.isReady, replica.registry.appliedIndex < replica.raft.commitIndex else { return }
         self.logger.info(
-            "applying the log: this server answers when it has finished",
+            "applying the log: this server responds when it has finished",
             metadata: ["applied": "\(replica.registry.appliedIndex)", "of": "\(replica.raft.commitIndex)"])
     }
 

@@ -66,7 +66,7 @@ extension HTTPAPI {
             }
             // The error closes the connection. So the client can't take a part of a backup for the whole.
             guard let piece else {
-                throw ClusterError.refused(.denied, "the token has ended, or has lost its right")
+                throw ClusterError.refused(.denied, "the token has ended, or has lost its permission")
             }
             return try piece.get()
         }

@@ -114,7 +114,7 @@ extension HTTPAPI {
                 }
             }
         } catch {
-            return self.encode(fitting: .text(500, "reading the answer failed: \(error)"))
+            return self.encode(fitting: .text(500, "reading the response failed: \(error)"))
         }
         return self.encode(response, for: request)
     }
@@ -140,7 +140,7 @@ extension HTTPAPI {
         var notice: APIResponse = response
         (notice.status, notice.stream) = (413, nil)
         notice.body = ByteBuffer(
-            string: "the answer is too large for a client agent of this version: send the request to a server")
+            string: "the response is too large for a client agent of this version: send the request to a server")
         notice.headers.removeAll { $0.name == ForwardedHeader.body }
         return self.encode(fitting: notice.with(ForwardedHeader.parts, "\(response.status) \(id)"))
     }

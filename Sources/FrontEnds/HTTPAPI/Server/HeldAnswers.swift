@@ -122,7 +122,7 @@ final class HeldParts: Sendable {
     func next() async throws -> ByteBuffer? {
         let answer: PeerHTTPResponse = try await self.forwarder.forward(
             Self.request(HeldAnswers.method, self.id), retry: .never, timeout: self.timeout)
-        guard answer.status == 200 else { throw APIError(500, "the server no longer has the rest of the answer") }
+        guard answer.status == 200 else { throw APIError(500, "the server no longer has the rest of the response") }
         self.hasEnded.store(answer.body.isEmpty, ordering: .relaxed)
         return answer.body.isEmpty ? nil : answer.body.withUnsafeBytes { ByteBuffer(bytes: $0) }
     }
@@ -143,7 +143,7 @@ extension APIResponse {
         do {
             while var piece = try await stream.next() { response.body.writeBuffer(&piece) }
         } catch {
-            return .text(500, "reading the answer failed: \(error)")
+            return .text(500, "reading the response failed: \(error)")
         }
         return response
     }

@@ -50,7 +50,7 @@ export function open(main, signal, { name, section = 'tokens' }) {
       && ['You are ', h('a', { href: to('acls/tokens', self.AccessorID) }, nameOf(self)), `${self.ExpirationTime ? ` until ${until(self.ExpirationTime)}` : ''}. Your token has ${list(contents(self)) || 'no policy'}.`])
     patch(tools, rows && !refusal && !isWays && h('a', { class: 'button', href: to(`acls/${kind}`, 'create') }, `New ${{ tokens: 'token', policies: 'policy', roles: 'role' }[kind]}…`),
       token.get() && h('button', { type: 'button', class: 'plain leave', onclick: () => document.getElementById('who').click() }, 'Log out'))
-    if (refusal) return patch(table, h('p', { class: 'dim' }, refusal.status === 403 ? `Who wants to see ${isWays ? 'logins' : kind} needs the right acl:read.` : refusal.message))
+    if (refusal) return patch(table, h('p', { class: 'dim' }, refusal.status === 403 ? `Viewing ${isWays ? 'logins' : kind} needs the permission acl:read.` : refusal.message))
     if (!rows) return
     const text = query.value.trim().toLowerCase()
     const shown = rows.filter(row => !text || [row.Name, row.DisplayName, row.Description, row.AccessorID, ...contents(row)].some(part => part?.toLowerCase().includes(text)))

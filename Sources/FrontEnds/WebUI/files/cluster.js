@@ -42,7 +42,7 @@ export function open(main, signal) {
 
   function draw() {
     if (signal.aborted) return
-    if (refusal?.status === 403 && !cluster) return patch(main, h('h1', {}, 'Cluster'), h('p', {}, 'The servers need a token with the right operator:read.'))
+    if (refusal?.status === 403 && !cluster) return patch(main, h('h1', {}, 'Cluster'), h('p', {}, 'The servers need a token with the permission operator:read.'))
     if (!cluster) return (refusal || findings().length) && patch(main, h('header', { class: 'title' }, h('div', {}, h('h1', {}, 'Cluster'), h('p', {}, refusal?.message))), diagnosis())
     const [text, about] = headline(cluster)
     page.title = text
@@ -62,7 +62,7 @@ export function open(main, signal) {
       h('thead', {}, h('tr', {}, h('th', { class: 'state', scope: 'col' }, h('span', { class: 'hidden' }, 'Health')), h('th', { scope: 'col' }, 'Server'),
         h('th', { class: 'wide', scope: 'col' }, 'Serai'),
         h('th', { class: 'num most', scope: 'col' }, 'Entries behind'), h('th', { class: 'num wide', scope: 'col' }, 'Heard'), h('th', { class: 'num', scope: 'col' }, 'A write takes'),
-        h('th', { class: 'num wide', scope: 'col' }, 'Disk free'), h('th', { class: 'wide', scope: 'col' }, 'Like this since'), h('th', { class: 'wide hour', scope: 'col' }, 'Answered'))),
+        h('th', { class: 'num wide', scope: 'col' }, 'Disk free'), h('th', { class: 'wide', scope: 'col' }, 'Like this since'), h('th', { class: 'wide hour', scope: 'col' }, 'Responded'))),
       h('tbody', {}, cluster.Servers.map(server => {
         const { Figures: figures } = server
         const time = figures?.WriteMilliseconds.at(-1)
@@ -96,7 +96,7 @@ export function open(main, signal) {
       else if (from !== undefined) { blocks.push([from, place(row)]); from = undefined }
     }
     if (from !== undefined) blocks.push([from, 60])
-    return h('svg', { class: 'sky', viewBox: '0 0 60 12', preserveAspectRatio: 'none', role: 'img', 'aria-label': blocks.length ? `did not answer ${many(blocks.length, 'time')}` : born ? 'answered since it was registered' : 'answered all hour' },
+    return h('svg', { class: 'sky', viewBox: '0 0 60 12', preserveAspectRatio: 'none', role: 'img', 'aria-label': blocks.length ? `did not respond ${many(blocks.length, 'time')}` : born ? 'responded since it was registered' : 'responded all hour' },
       h('path', { class: 'n', d: 'M0 11h60v1H0z' }), h('path', { class: 'p', d: `M${born} 10H60v2H${born}z` }), blocks.map(([from, to]) => h('path', { class: 'c', d: `M${from} 0H${Math.max(to, from + 0.5)}V12H${from}z` })))
   }
 
@@ -140,7 +140,7 @@ export function open(main, signal) {
         h('svg', { viewBox: '0 0 100 1', preserveAspectRatio: 'none', 'aria-hidden': 'true' }, h('path', { d: `M0 0h${Math.max(0.5, number / all * 100)}v1H0z` })),
         h('span', { class: 'num' }, number === all ? count(number) : h('a', { href: `${to('nodes')}?filter=version:${encodeURIComponent(version)}` }, count(number)))])),
       h('p', { class: 'under' }, found.has('unknown') && 'Releases up to 0.3.0 do not tell their version. ',
-        `To clients of Consul they answer as ${list([...new Set(nodes.map(node => node.Meta?.['consul-version']).filter(Boolean))].slice(0, 4))}.`))
+        `To clients of Consul they respond as ${list([...new Set(nodes.map(node => node.Meta?.['consul-version']).filter(Boolean))].slice(0, 4))}.`))
   }
 
   /** @param {Cluster} cluster */
@@ -216,7 +216,7 @@ const stateOf = server => {
 }
 
 /** @param {Server} server @param {Cluster} cluster */
-const role = (server, cluster) => server.Leader ? `leads, term ${count(cluster.Term)}` : !server.Reachable ? 'does not answer'
+const role = (server, cluster) => server.Leader ? `leads, term ${count(cluster.Term)}` : !server.Reachable ? 'does not respond'
   : server.Recovering ? 'recovers what its disk has lost' : server.Voter ? 'follows' : 'catches up, does not vote yet'
 
 /** How many servers may be lost, and why not more. @param {Cluster} cluster @returns {[string, string]} */
@@ -224,9 +224,9 @@ function headline(cluster) {
   const { Servers: servers, FailureTolerance: spare } = cluster
   const lost = servers.filter(server => !server.Reachable).map(server => server.Name)
   const voters = servers.filter(server => server.Voter).length
-  if (!cluster.HasLeader) return ['The cluster has no leader', `Nothing can be written. ${lost.length ? `${list(lost)} ${lost.length === 1 ? 'does' : 'do'} not answer. ` : ''}${Math.floor(voters / 2) + 1} of ${voters} servers must reach each other.`]
+  if (!cluster.HasLeader) return ['The cluster has no leader', `Nothing can be written. ${lost.length ? `${list(lost)} ${lost.length === 1 ? 'does' : 'do'} not respond. ` : ''}${Math.floor(voters / 2) + 1} of ${voters} servers must reach each other.`]
   const can = spare === 0 ? 'can lose no server' : `can lose ${spare === 1 ? 'one server' : `${count(spare)} servers`}`
-  if (lost.length) return [`${list(lost)} ${lost.length === 1 ? 'does' : 'do'} not answer`, `The cluster works, and ${can.replace('no server', 'no other server').replace('one server', 'one more')}.`]
+  if (lost.length) return [`${list(lost)} ${lost.length === 1 ? 'does' : 'do'} not respond`, `The cluster works, and ${can.replace('no server', 'no other server').replace('one server', 'one more')}.`]
   if (voters === 1) return [findings().length ? 'The cluster has only one server' : 'The cluster is well, with its only server', 'While this server is away, nothing can be read or written. Three servers can lose one.']
   const slowly = servers.filter(server => stateOf(server) === 'warning')
   const text = `The cluster ${slowly.length || findings().length ? '' : 'is well and '}${can}`

@@ -42,7 +42,7 @@ async function look() {
     else why = lacking()
   } catch (error) {
     why = error.status === 403 ? lacking() : error.status === 404 ? () => 'This agent or its servers are too old for serai doctor. Upgrade them.'
-      : () => `serai doctor has no answer: ${error.message}`
+      : () => `serai doctor did not respond: ${error.message}`
   }
   known = { secret, at: Date.now(), report, why }
   isLooking = false
@@ -52,7 +52,7 @@ async function look() {
 /** Asks for `operator:read` first, because each refused request is a line in the log. Without an answer, the request will tell. */
 export const mayRead = async () => document.documentElement.dataset.access !== 'on' || current().report || send('POST', 'internal/acl/authorize', '[{"Resource":"operator","Access":"read"}]')
   .then(({ value }) => value[0].Allow, error => error.status !== 403)
-const lacking = () => () => ['What serai doctor finds needs a token with the right ', h('code', {}, 'operator:read'), '.']
+const lacking = () => () => ['What serai doctor finds needs a token with the permission ', h('code', {}, 'operator:read'), '.']
 
 /** Looks while the page is open and in sight. @param {AbortSignal} signal @param {() => void} changed */
 export function examine(signal, changed) {

@@ -56,7 +56,7 @@ export function tryRight(signal, accessor, who) {
       answer = await send('POST', 'internal/acl/explain', { AccessorID: accessor, Resource: resource.value, Access: access.value, Segment })
     } catch (error) { problem = error }
     if (mine !== number || signal.aborted) return
-    if (problem) return patch(result, h('p', {}, 'No answer: ', problem.message))
+    if (problem) return patch(result, h('p', {}, 'No response: ', problem.message))
     const { Allow, Reason, Deciding, Others, Remedy } = answer
     const rule = (one, note, decides) => h('li', { class: decides ? 'decides' : null }, h('div', {}, h('b', {}, one.Policy), one.Role && ` of the role ${one.Role}`, h('pre', {}, one.Rule.trim())), h('span', {}, note))
     patch(result,
@@ -67,6 +67,6 @@ export function tryRight(signal, accessor, who) {
   }
 
   if (name.value || single.includes(resource.value)) explain()
-  return h('section', { 'aria-labelledby': 'try', key: 'try' }, h('header', {}, h('h2', { id: 'try' }, 'Try a right')),
+  return h('section', { 'aria-labelledby': 'try', key: 'try' }, h('header', {}, h('h2', { id: 'try' }, 'Try a permission')),
     h('form', { class: 'right', onsubmit: event => { event.preventDefault(); explain() } }, h('span', {}, `May ${who}`), access, resource, name), result)
 }

@@ -50,7 +50,7 @@ export function one(main, signal, kind, id) {
   }
 
   const say = (...text) => patch(told, h('p', { class: 'note' }, ...text))
-  const showSecret = () => say('Who has this secret has all rights of the token. ', secretOf(row.SecretID))
+  const showSecret = () => say('Anyone with this secret has all permissions of the token. ', secretOf(row.SecretID))
 
   /** Asks first, and says what follows. */
   function deletion() {

@@ -71,7 +71,7 @@ function findCauses(overview) {
   const nodes = overview.Nodes.filter(node => node.Status !== 'maintenance').map(node => ({
     kind: 'node', name: node.Name, state: node.Status, says: node.Says, more: node.SaysMore,
     words: node.Says.some(saying => saying.Check === 'Serf Health Status' && saying.Status === 'critical')
-      ? 'The node does not answer' : `The node ${node.Status === 'critical' ? 'fails' : 'warns'}`,
+      ? 'The node does not respond' : `The node ${node.Status === 'critical' ? 'fails' : 'warns'}`,
     hits: node.Services.map(name => lines.get(name)).filter(Boolean),
   }))
   const services = failing.map(line => ({

@@ -5,7 +5,7 @@ import { toKey, toNode, toService } from './places.js'
 import { age, clock } from './since.js'
 
 /** What happened to a node or a service. */
-const registered = { created: 'was registered', deleted: 'was deregistered', lost: 'does not answer', found: 'answers again' }
+const registered = { created: 'was registered', deleted: 'was deregistered', lost: 'does not respond', found: 'responds again' }
 const states = { critical: ['fails', 'fail'], warning: ['warns', 'warn'], passing: ['passes', 'pass'] }
 
 /** Who made a change; "" if nobody knows. Only some tokens may see the names of others. @param {any} row of the journal */
@@ -29,7 +29,7 @@ function told(row, here, areMany = false) {
     const owner = row.Service && row.Service !== here ? [' of ', link(toService(row.Service), row.Service)] : null
     return [row.Name.replace(/^_nomad-check-(\w{8})\w+$/, "Nomad's check $1"), owner, ` ${states[row.After]?.[+areMany] ?? (row.Action === 'changed' ? row.After : row.Action)}`]
   }
-  if (row.Kind === 'node') return [link(toNode(row.Node), row.Node) ?? 'The node', ` ${row.Action === 'found' && !row.Before ? 'answers' : registered[row.Action] ?? row.Action}`, tail]
+  if (row.Kind === 'node') return [link(toNode(row.Node), row.Node) ?? 'The node', ` ${row.Action === 'found' && !row.Before ? 'responds' : registered[row.Action] ?? row.Action}`, tail]
   if (row.Kind === 'service') return [link(toService(row.Service || row.Name), row.Service || row.Name) ?? (areMany || !row.Name ? 'The service' : `The instance ${row.Name}`), ` ${registered[row.Action] ?? row.Action}`, row.Before && row.After && `, version ${row.Before} → ${row.After}`, tail]
   if (row.Kind === 'key') return [h('a', { href: toKey(row.Name) }, row.Name), ` ${row.Action}`, tail]
   if (row.Kind === 'intention') return [`${row.Name} → ${row.Service}: `, row.After || row.Action, row.Before && row.After && ` (was ${row.Before})`, tail]

@@ -99,7 +99,7 @@ export function jump(overview, go) {
 /** What each key does. */
 const shortcuts = [
   ['/', 'go to a service, node, key or intention'], ['f', 'search in this page'], ['j  k', 'next and previous row; on a row also ↓ ↑'], ['Enter', 'open the row'],
-  ['[  ]', 'the page before and after in the bar'], ['n', 'sort a list again that has changed'], ['.', 'what one can do with the row'], ['y', 'copy the name of the row'], ['← →', 'close and open a folder of keys'], ['Ctrl S', 'save a key'], ['Esc', 'leave a field or close this'],
+  ['[  ]', 'the page before and after in the bar'], ['n', 'sort a list again that has changed'], ['.', 'what one can do with the row'], ['y', 'copy the name of the row'], ['← →', 'close and open a key prefix'], ['Ctrl S', 'save a key'], ['Esc', 'leave a field or close this'],
 ]
 
 /** What one can do with a row: pages that tell more of it, and its name. @param {HTMLAnchorElement} link @param {(address: string) => void} go */

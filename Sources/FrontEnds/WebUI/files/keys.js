@@ -39,7 +39,7 @@ export function open(main, signal, { name = '', section }) {
   /** Tries again until somebody answers. */
   function showTree() {
     reveal(name, signal).then(() => { failure = ''; redraw() }, error => {
-      failure = error instanceof Refusal ? error.message : 'No answer.'
+      failure = error instanceof Refusal ? error.message : 'No response.'
       redraw()
       setTimeout(() => { if (!signal.aborted) showTree() }, 3000)
     })
@@ -60,7 +60,7 @@ export function open(main, signal, { name = '', section }) {
   }
 
   async function create() {
-    const key = await ask({ title: 'New key', label: 'Its name, with the folders', value: above(name).at(-1), button: 'Write its value' })
+    const key = await ask({ title: 'New key', label: 'Its name, with its prefix', value: above(name).at(-1), button: 'Write its value' })
     if (key) go(toKey(key.replace(/\/+$/, '')))
   }
 
@@ -75,7 +75,7 @@ export function open(main, signal, { name = '', section }) {
       h('header', { class: 'title' }, h('div', {}, h('h1', { class: 'path' }, name ? [path, last] : 'Keys')),
         h('div', { class: 'tools' },
           h('button', { type: 'button', writes: true, onclick: create }, 'New key…'),
-          isFolder && name && (level(name)?.rows.length ?? 0) > 0 && h('button', { type: 'button', writes: true, onclick: remove }, 'Delete folder…'))),
+          isFolder && name && (level(name)?.rows.length ?? 0) > 0 && h('button', { type: 'button', writes: true, onclick: remove }, 'Delete prefix…'))),
       h('nav', { class: 'tree', 'aria-label': 'Keys', onkeydown: arrows },
         h('input', { type: 'search', id: 'search', 'aria-label': 'Find a key', placeholder: 'Begins with, for example config/', autocomplete: 'off', spellcheck: 'false', oninput: search }),
         failure && !level('') ? h('p', { class: 'rest' }, failure) : tree({ shown: name, find, signal, draw: redraw })),
@@ -108,7 +108,7 @@ export function open(main, signal, { name = '', section }) {
       undo && h('p', { class: 'note', role: 'status' }, `You deleted ${many(undo.length, 'key')}. `,
         h('button', { type: 'button', writes: true, onclick: putBack }, 'Bring them back')),
       !known ? null : known.refusal !== undefined ? null : h('p', { class: 'sum' }, !rows.length
-        ? known.isFiltered ? 'Your token may read none of the keys here.' : isAnonymous() ? 'Keys need a token with the right key:read.' : name ? 'No key begins with this.' : ['No key yet. ', h('code', {}, 'serai kv put config/web/color blue')]
+        ? known.isFiltered ? 'Your token may read none of the keys here.' : isAnonymous() ? 'Keys need a token with the permission key:read.' : name ? 'No key begins with this.' : ['No key yet. ', h('code', {}, 'serai kv put config/web/color blue')]
         : `${count(sum)}${isExact ? '' : ' or more'} ${sum === 1 ? 'key' : 'keys'}.`),
       h('header', {}, h('h2', { id: 'changes' }, 'Changed lately')),
       changes && (changes.length ? h('table', { class: 'changes' },
@@ -127,7 +127,7 @@ export function open(main, signal, { name = '', section }) {
     const isLarge = !isExact || sum > 1000
     const text = isLarge ? [`${count(sum)}${isExact ? '' : ' or more'} keys are deleted for all who use them. This page can't bring so many back. `, h('code', {}, `serai kv export ${name}`), ' saves them first.']
       : `${many(sum, 'key')} ${sum === 1 ? 'is' : 'are'} deleted for all who use them. You can bring them back afterwards, as long as this page is open.`
-    if (await ask({ title: `Delete ${name}`, text, label: `Type ${name} to confirm`, wanted: name, button: 'Delete folder' }) === null) return
+    if (await ask({ title: `Delete ${name}`, text, label: `Type ${name} to confirm`, wanted: name, button: 'Delete prefix' }) === null) return
     try {
       const path = `kv/${encodeURIComponent(name)}?recurse`
       if (!isLarge) restored.set(name, (await get(path, signal)).value)

@@ -95,7 +95,7 @@ export function tree({ shown, find, signal, draw }) {
     ]
   }
   const item = (row, prefix) => {
-    const name = row.Key === prefix ? '(the folder itself)' : row.Key.slice(find ? 0 : prefix.length)
+    const name = row.Key === prefix ? '(the prefix itself)' : row.Key.slice(find ? 0 : prefix.length)
     const link = h('a', { href: toKey(row.Key), title: row.Key, 'aria-current': row.Key === shown ? 'page' : null },
       h('span', {}, name), h('span', { class: 'dim' }, row.Keys === undefined ? size(row.Size ?? 0) : `${count(row.Keys)}${row.Keys < most ? '' : '+'}`))
     if (row.Keys === undefined) return h('li', { key: row.Key }, link)

@@ -160,7 +160,7 @@ export function entrance(changed, redraw) {
     try { await ending } catch (error) {
       // The token may have ended before.
       if (error.status === 403) return
-      tell(`This tab has forgotten your token, but the servers have not deleted it: ${error.status ? error.message : 'no answer'}. It works ${
+      tell(`This tab has forgotten your token, but the servers have not deleted it: ${error.status ? error.message : 'no response'}. It works ${
         made.ends ? `until ${until(made.ends)}` : 'until somebody deletes it'}. To delete it:`, `serai acl token delete -accessor-id ${made.accessor}`)
     }
   }
@@ -174,7 +174,7 @@ export function entrance(changed, redraw) {
 
   // MARK: what went wrong
 
-  const unanswered = error => error.status ? `The servers do not let you in: ${error.message}` : 'This agent does not answer. Try again.'
+  const unanswered = error => error.status ? `The servers do not let you in: ${error.message}` : 'This agent does not respond. Try again.'
 
   /** @param {any} error @param {string} name @param {string} title */
   function refuse(error, name, title) {
@@ -182,7 +182,7 @@ export function entrance(changed, redraw) {
     if (!error.status) return tell(unanswered(error))
     if (/unauthorized redirect_uri/.test(text)) return tell(`${method} does not send people back to this page. Add this address to its AllowedRedirectURIs, and at the provider:`, back)
     if (/auth method .* not found/.test(text)) return learn(), tell(`${method} does not exist any more. Log in in another way.`)
-    if (text === 'Permission denied') return tell(`${title} knows who you are, but no binding rule of the auth method "${name}" gives you any rights. Ask those who manage access for a rule:`, `serai acl binding-rule create -method ${name} …`)
+    if (text === 'Permission denied') return tell(`${title} knows who you are, but no binding rule of the auth method "${name}" gives you any permissions. Ask those who manage access for a rule:`, `serai acl binding-rule create -method ${name} …`)
     if (/Expired or missing OAuth state/.test(text)) return tell('The login took longer than 10 minutes. Log in again.')
     if (/does not accept the code/.test(text)) return tell(`${title} does not know this login any more. Log in again.`)
     const [, why] = /identity provider can't be used: (.*)/s.exec(text) ?? []

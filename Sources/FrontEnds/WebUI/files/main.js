@@ -217,7 +217,7 @@ function notes() {
   const isHere = place.datacenter === datacenter
   patch(by('notes'),
     lost && h('div', { class: 'note warning', key: 'lost' },
-      h('b', {}, `No answer from ${isAgentLost ? 'this agent' : 'the servers'} since ${clock(lost)}. `),
+      h('b', {}, `No response from ${isAgentLost ? 'this agent' : 'the servers'} since ${clock(lost)}. `),
       'What you see is of that moment. Trying again.'),
     !lost && isLeaderless && h('div', { class: 'note warning', key: 'stale' }, h('b', {}, 'The servers have no leader. '), 'What you see may be old.'),
     !isHere && h('div', { class: 'note', key: 'datacenter' }, `This is ${datacenter}. There is no way to ${place.datacenter}.`))

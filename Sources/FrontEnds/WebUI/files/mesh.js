@@ -132,7 +132,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
 
   function drawAnswer() {
     const [from, to] = pair()
-    if (problem) return patch(result, h('p', {}, 'No answer: ', problem.message))
+    if (problem) return patch(result, h('p', {}, 'No response: ', problem.message))
     if (!answer) return patch(result, h('p', { class: 'dim' }, from && to ? 'Asking…' : pairs.hidden ? 'Name two services.' : 'Name two services, or choose a cell of the table that shows all pairs.'))
     const { Allowed, DecidedBy, Intentions } = answer
     const isSpecial = DecidedBy === 'unread request' || DecidedBy === 'malformed request'
@@ -237,8 +237,8 @@ export function open(main, signal, { pair: [from, to] = [] }) {
     change.action !== 'remove' && !!before?.Permissions?.length && !!path.value.trim() && h('fieldset', {}, h('legend', { class: 'hidden' }, 'Which requests'),
       radio(true, `only ${method.value} ${path.value.trim().replace(/[?#].*/, '')}`), radio(false, 'every request')),
     h('dl', {}, h('dt', {}, `${from} → ${to} is`), value(before), h('dt', {}, 'and becomes'), value(rule)),
-    others.length > 0 && h('p', {}, `This changes the answer for ${many(others.length, 'pair')}: ${few(others)}.`),
-    (from === '*' || to === '*') && !others.length && h('p', {}, 'This changes the answer for no service that exists.'),
+    others.length > 0 && h('p', {}, `This changes the decision for ${many(others.length, 'pair')}: ${few(others)}.`),
+    (from === '*' || to === '*') && !others.length && h('p', {}, 'This changes the decision for no service that exists.'),
     change.text && h('p', { role: 'alert' }, change.text, ' ', why(change.text)),
     h('div', { class: 'buttons' }, h('button', { type: 'button', class: 'main', writes: true, onclick: save, disabled: change.isSaving }, verb),
       h('button', { type: 'button', onclick: () => { change = undefined; offer(true) } }, 'Cancel')))
@@ -286,7 +286,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
     if (refusal) return patch(table, h('p', { class: 'dim' }, refusal.message))
     if (!isRead) return
     if (!rules.length) {
-      return patch(table, h('p', { class: 'dim' }, isFiltered ? 'Your token sees no intentions. It needs the right intentions:read for a service.'
+      return patch(table, h('p', { class: 'dim' }, isFiltered ? 'Your token sees no intentions. It needs the permission intentions:read for a service.'
         : ['None yet. Name two services above, or run ', h('code', {}, 'serai intention create web api'), '.']))
     }
     if (!shown.length) return patch(table, h('p', { class: 'dim' }, `None of ${count(rules.length)} fits.`))
@@ -314,7 +314,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
     if (signal.aborted) return
     const text = query.value.trim().toLowerCase()
     const shown = rules.filter(rule => !text || `${rule.SourceName} ${rule.DestinationName} ${rule.Description ?? ''}`.toLowerCase().includes(text))
-    const without = fallback && ` Where none says anything, the answer is ${yes[fallback]}.`
+    const without = fallback && ` Where none says anything, the decision is ${yes[fallback]}.`
     patch(about, isRead && `${rules.length ? `${many(rules.length, 'intention')}. The most exact one decides.` : 'No intention yet.'}${without}`)
     drawAnswer()
     drawTable(shown)

@@ -48,7 +48,7 @@ export function open(main, signal, { name = '', section }) {
     const services = instances(node)
     const failing = services.filter(one => one.state === 'critical' || one.state === 'warning')
     const isLost = own.some(check => check.CheckID === 'serfHealth' && check.Status === 'critical')
-    const text = isLost ? 'Its agent does not answer' : state === 'critical' ? 'It fails' : state === 'warning' ? 'It warns' : state === 'maintenance' ? 'It is in maintenance'
+    const text = isLost ? 'Its agent does not respond' : state === 'critical' ? 'It fails' : state === 'warning' ? 'It warns' : state === 'maintenance' ? 'It is in maintenance'
       : failing.length ? `${count(failing.length)} of ${many(services.length, 'service')} ${failing.length === 1 ? 'does' : 'do'} not pass` : 'All its checks pass'
     const from = state === 'passing' ? undefined : since(`node ${name}`)
     page.title = text === 'All its checks pass' ? name : `${name} · ${text}`
@@ -102,7 +102,7 @@ export function open(main, signal, { name = '', section }) {
       words(own),
       h('table', {}, h('tbody', {}, own.map(check => h('tr', { key: check.CheckID },
         h('td', { class: 'sign-only' }, sign(stateOfChecks([check]))),
-        h('td', {}, check.CheckID !== 'serfHealth' ? check.Name || check.CheckID : check.Status === 'passing' ? 'Its agent answers' : 'Its agent does not answer'),
+        h('td', {}, check.CheckID !== 'serfHealth' ? check.Name || check.CheckID : check.Status === 'passing' ? 'Its agent responds' : 'Its agent does not respond'),
         h('td', { class: 'dim wide' }, check.CheckID !== 'serfHealth' && check.Status === 'passing' && check.Output.split('\n')[0].slice(0, 120)))))))
   }
 

@@ -29,7 +29,7 @@ export function open(main, signal) {
   const checks = checksOn(signal, () => draw.again())
   const draw = rows(main, signal, {
     title: 'Nodes', search: 'Name, address, or zone:eu-1', hint: 'Metadata is searched by key:value.',
-    empty: 'No node yet.', hidden: 'Nodes need a token with the right node:read.',
+    empty: 'No node yet.', hidden: 'Nodes need a token with the permission node:read.',
     orders: {
       Status: (a, b) => rank(a) - rank(b) || byName(a, b),
       Name: byName,

@@ -86,7 +86,7 @@ function again({ name: key, at }) {
 }
 
 /** Instead of an empty list, when rights hide it. */
-export const hidden = 'Services need a token with the rights service:read and node:read.'
+export const hidden = 'Services need a token with the permissions service:read and node:read.'
 
 function rest(overview, all) {
   const services = overview.ServiceCount, nodes = overview.NodeCount

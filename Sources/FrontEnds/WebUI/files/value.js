@@ -183,7 +183,7 @@ export function editor(key, signal, redraw, changed) {
       learn(now)
     } catch (error) {
       isSaving = false
-      saved = `Not saved: ${error.status === 403 ? 'your token may not write this key' : error.status ? error.message : 'no answer'}. What you typed is still here.`
+      saved = `Not saved: ${error.status === 403 ? 'your token may not write this key' : error.status ? error.message : 'no response'}. What you typed is still here.`
       if (later !== undefined) learn(later)
     }
     later = undefined
@@ -220,7 +220,7 @@ export function editor(key, signal, redraw, changed) {
       }
       learn(await latest())
     } catch (error) {
-      saved = `Not deleted: ${error.message || 'no answer'}`
+      saved = `Not deleted: ${error.message || 'no response'}`
     }
     redraw()
   }
@@ -231,7 +231,7 @@ export function editor(key, signal, redraw, changed) {
       else restored.delete(key)
       learn(await latest())
     } catch (error) {
-      saved = `It did not come back: ${error.message || 'no answer'}`
+      saved = `It did not come back: ${error.message || 'no response'}`
       redraw()
     }
   }

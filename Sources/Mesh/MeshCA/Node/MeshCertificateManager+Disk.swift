@@ -66,7 +66,7 @@ extension MeshCertificateManager {
                 try await self.store.save(MeshWire.encode(saved))
             } catch {
                 self.logger.warning(
-                    "can't save the mesh certificates: after a restart, services have none until a server answers",
+                    "can't save the mesh certificates: after a restart, services have none until a server responds",
                     metadata: ["reason": "\(error)"])
             }
         }

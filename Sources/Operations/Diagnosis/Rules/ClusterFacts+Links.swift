@@ -50,7 +50,7 @@ extension ClusterFacts {
             Self.finding(
                 "link-down", dead.filter { !$0.worksBack }, "Servers run, but can't reach each other",
                 remedy: firewall, command: rules
-            ) { "\($0.from.name) can't call \($0.to.name) (\($0.facts.failure?.reason ?? "no answer"))" },
+            ) { "\($0.from.name) can't call \($0.to.name) (\($0.facts.failure?.reason ?? "no response"))" },
             Self.finding(
                 "link-one-way", dead.filter(\.worksBack), "A link between servers works only one way",
                 remedy: firewall, command: rules

@@ -50,7 +50,7 @@ extension ClusterFacts {
             "disk-damaged", .critical, "A server with a damaged log is in quarantine, and does not vote",
             remedy: self.hasLeader
                 ? "The leader restores the log. Check the disk meanwhile."
-                : "Only a leader can restore the log. Bring back a majority of sound servers, or their true files.",
+                : "Only a leader can restore the log. Bring back a quorum of sound servers, or their true files.",
             command: { _ in Words.showLog }
         ) { $0.standing.flatMap { $0.isQuarantined ? $0.damage ?? "confirmed entries are missing" : nil } }
     }

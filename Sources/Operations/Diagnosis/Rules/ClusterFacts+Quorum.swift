@@ -26,11 +26,12 @@ extension ClusterFacts {
         let closed: [String] = failed.filter(\.failure.isClosed).map { Words.host(of: $0.address) }
         return Finding(
             "no-server", .critical, subjects: subjects,
-            summary: "\(subjects.first ?? "This agent") reaches no server, so it can't write, and its answers grow old"
+            summary:
+                "\(subjects.first ?? "This agent") reaches no server, so it can't write, and its responses grow stale"
                 + (failed.isEmpty ? ": it knows no address of one." : " (\(reasons))."),
             remedy: closed.isEmpty
                 ? "Check the network and the firewall of this machine, and its log. Then run serai doctor on a server."
-                : "Start the servers. If they run, they have other addresses: tell this agent one with serai join.",
+                : "Start the servers. If they run, their addresses have changed: run serai join with a new one.",
             command: closed.isEmpty ? Words.showLog : Words.command(Words.start, on: closed))
     }
 
@@ -39,7 +40,7 @@ extension ClusterFacts {
         let voters: [Server] = self.voters
         if voters.isEmpty {
             return Finding(
-                "no-leader", .critical, subjects: [], summary: "\(start) No server that answers has joined a cluster.",
+                "no-leader", .critical, subjects: [], summary: "\(start) No server that responds has joined a cluster.",
                 remedy: "Start as many servers as bootstrap_expect says. A server's log says what it waits for.",
                 command: Words.showLog)
         }
@@ -70,7 +71,7 @@ extension ClusterFacts {
             if isAlone { summary += " If only this server is cut off, the doctor of another node says so." }
             advice = (
                 "Start the missing servers with their disks, or fix the network to them. Don't restart the others. "
-                    + "Only if a majority is gone for good, use serai operator raft recover.",
+                    + "Only if quorum is gone for good, use serai operator raft recover.",
                 Words.command(Words.start, on: silent.map(\.host))
             )
         }
@@ -98,7 +99,7 @@ extension ClusterFacts {
 
     private func silence(of servers: [Server], naming name: (Server) -> String) -> String {
         let reasons: [String] = servers.compactMap(\.failure?.reason).unique
-        return Words.list(servers.map(name), "does", "do") + " not answer"
+        return Words.list(servers.map(name), "does", "do") + " not respond"
             + (reasons.isEmpty ? "" : " (\(Words.examples(reasons)))")
     }
 

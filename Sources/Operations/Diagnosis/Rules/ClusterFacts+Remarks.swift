@@ -34,7 +34,7 @@ extension ClusterFacts {
         let missing: [Server] = self.servers.filter { $0.examination == nil }
         let groups: [(servers: [Server], why: String)] = [
             (missing.filter(\.isOld), old),
-            (missing.filter { !$0.isOld && !self.hasAnswered($0) }, "no answer came to \(self.seen.node) in time"),
+            (missing.filter { !$0.isOld && !self.hasAnswered($0) }, "no response reached \(self.seen.node) in time"),
             (missing.filter(self.hasAnswered), "your token could not be checked there in time"),
         ]
         for (servers, why) in groups where !servers.isEmpty {

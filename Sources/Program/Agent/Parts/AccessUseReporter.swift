@@ -53,7 +53,7 @@ final class AccessUseReporter: NodePart {
         } catch {
             node.logger.log(
                 level: error.isMissing ? .trace : .warning,
-                "can't read the file with the used rights: starting with an empty one",
+                "can't read the file with the used permissions: starting with an empty one",
                 metadata: ["file": "\(self.path(node))", "reason": "\(error.reason)"])
         }
         return AccessUses(node: name, store: store)
@@ -169,7 +169,7 @@ final class AccessUseReporter: NodePart {
         do {
             try await files.run { [path = self.path] in try SecretFile.write(store.stored.bytes, to: path) }
         } catch {
-            self.logger.warning("can't save the used rights", metadata: ["reason": "\(error)"])
+            self.logger.warning("can't save the used permissions", metadata: ["reason": "\(error)"])
         }
     }
 

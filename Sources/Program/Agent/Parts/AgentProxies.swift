@@ -142,7 +142,7 @@ extension XdsError {
         case .refused(.tooManyUnknownTokens): self = .overloaded(AccessRefusal.tooManyUnknownTokens.text)
         case .refused(let refusal): self = .denied(refusal.text)
         case .unreachable(.shuttingDown): self = .shuttingDown
-        case .unreachable(let error): self = .overloaded("the rights of this token are unknown: \(error)")
+        case .unreachable(let error): self = .overloaded("the permissions of this token are unknown: \(error)")
         }
     }
 }

@@ -53,7 +53,7 @@ public struct WatchProgress: Sendable {
             }
             events = list.map { (Self.id(of: $0), $0) }
         } catch {
-            throw WatchFailure("the answer is not a list of events: \(error.text)")
+            throw WatchFailure("the response is not a list of events: \(error.text)")
         }
         let isFirst = self.seenEvents == nil
         let seen: Set<String> = Set(self.seenEvents ?? [])
@@ -104,7 +104,7 @@ public struct WatchProgress: Sendable {
             }
             pairs = list.map(Self.withSession)
         } catch {
-            throw WatchFailure("the answer is not a list of keys: \(error.text)")
+            throw WatchFailure("the response is not a list of keys: \(error.text)")
         }
         var writer = JSONWriter()
         writer.value(self.kind == .key ? pairs.first ?? .null : .array(pairs))

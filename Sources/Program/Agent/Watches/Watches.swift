@@ -126,7 +126,7 @@ final class Watches: NodePart {
         let answer = try await WebClient(settings: settings).send(request)
         let beginning = try await self.beginning(of: answer.body)
         guard (200..<300).contains(answer.status.code) else {
-            throw WatchFailure("the answer has status \(answer.status.code): \(beginning)")
+            throw WatchFailure("the response has status \(answer.status.code): \(beginning)")
         }
     }
 

@@ -126,7 +126,7 @@ public struct AccessClient {
         }
         if isLogin {
             return refusal.cause == .permissionDenied
-                ? "The credential is valid, but no binding rule of the auth method gives it rights." : nil
+                ? "The credential is valid, but no binding rule of the auth method gives it permissions." : nil
         }
         if case .alreadyBootstrapped(let number) = refusal.cause {
             return "If the first token is lost: write \(number) to the file acl-bootstrap-reset in the data directory "

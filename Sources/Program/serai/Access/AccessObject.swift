@@ -36,7 +36,7 @@ public struct AccessObject: Equatable, Sendable {
         do throws(JSONError) {
             return try JSONValue.parse(answer.body)
         } catch {
-            throw CommandFailure("Error reading the agent's answer: \(error.text)")
+            throw CommandFailure("Error reading the agent's response: \(error.text)")
         }
     }
 }

@@ -63,7 +63,7 @@ struct BrowserLogin {
     private func finish(_ callback: CallbackListener.Callback, _ form: AccessObject) async throws -> AccessObject {
         do {
             if let failure = callback.failure {
-                throw CommandFailure("Error logging in: the identity provider answers: \(failure)")
+                throw CommandFailure("Error logging in: the identity provider responds: \(failure)")
             }
             var form = form
             (form["State"], form["Code"]) = (callback.state, callback.code)

@@ -100,7 +100,7 @@ private final class CallbackHandler: ChannelInboundHandler, ChannelOutboundHandl
         self.hasRequest = true
         let path = head.uri.prefix { $0 != "?" }
         guard head.method == .GET, path == CallbackListener.path else {
-            return self.refuse(context, .notFound, "This address only accepts the answer of an identity provider.")
+            return self.refuse(context, .notFound, "This address only accepts the response of an identity provider.")
         }
         let field = { CallbackListener.field($0, in: head.uri) }
         let failure = field("error").map { Self.plain(field("error_description") ?? $0) }

@@ -99,7 +99,7 @@ public struct ClosingPlan {
     public func write(to folder: String) throws {
         let files = FileManager.default
         if let present = try? files.contentsOfDirectory(atPath: folder), !present.isEmpty {
-            throw CommandFailure("\(folder) is not empty: name a new folder")
+            throw CommandFailure("\(folder) is not empty: name a new directory")
         }
         do {
             try files.createDirectory(
@@ -126,9 +126,9 @@ public struct ClosingPlan {
     public var script: String {
         """
         #!/bin/sh
-        # Creates the policies in this folder, and tokens for them. Run it with a management token:
+        # Creates the policies in this directory, and tokens for them. Run it with a management token:
         #   CONSUL_HTTP_TOKEN_FILE=management.token \(Shell.word("./apply"))
-        # It can run again after a failure. The secrets of new tokens are in the folder tokens.
+        # It can run again after a failure. The secrets of new tokens are in the directory tokens.
         set -eu
         umask 077
         here=$(dirname "$0")

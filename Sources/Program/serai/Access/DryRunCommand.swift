@@ -31,7 +31,7 @@ struct ACLDryRun: AsyncParsableCommand {
             """)
     var isForEverybody = false
 
-    private static let failing = "Error reading the record of used rights"
+    private static let failing = "Error reading the record of used permissions"
 
     func run() async throws {
         let client = try AccessClient(self.api)
@@ -84,13 +84,13 @@ public struct DryRunAnswer: Sendable {
             let shown = names.prefix(10).joined(separator: ", ") + (names.count > 10 ? ", …" : "")
             warnings.append("Warning: \(text): \(shown)")
         }
-        warn(answer.texts("MissingServers"), "these servers did not answer, so what they have recorded is missing")
+        warn(answer.texts("MissingServers"), "these servers did not respond, so what they have recorded is missing")
         warn(
             answer.texts("SilentNodes"),
             "these nodes have reported nothing in the last 10 minutes, so they may lack here (an older version, or acl.record_uses is off)"
         )
         if let lost = answer.fields["NotRecorded"]?.integer, lost > 0 {
-            warnings.append("Warning: the record was full, so \(lost) uses of rights are missing")
+            warnings.append("Warning: the record was full, so \(lost) uses of permissions are missing")
         }
         if answer.fields["CoversPeriod"] == .bool(false) {
             warnings.append(
@@ -102,7 +102,8 @@ public struct DryRunAnswer: Sendable {
 
     public func text(since: String) -> String {
         if self.refusals.isEmpty {
-            return "default_policy = \"deny\" would refuse nothing of the last \(since) (\(self.rights) rights in use)."
+            return
+                "default_policy = \"deny\" would refuse nothing of the last \(since) (\(self.rights) permissions in use)."
         }
         let rows = self.refusals.map { refusal in
             [
@@ -111,8 +112,8 @@ public struct DryRunAnswer: Sendable {
             ]
         }
         return "default_policy = \"deny\" would refuse this of the last \(since), or leave it out of lists:\n\n"
-            + Output.table([["Who", "Right", "Name", "Uses", "Last"]] + rows)
-            + "\n\n\(Invocation.programName) acl dry-run -write FOLDER writes policies and tokens that allow it."
+            + Output.table([["Who", "Permission", "Name", "Uses", "Last"]] + rows)
+            + "\n\n\(Invocation.programName) acl dry-run -write DIRECTORY writes policies and tokens that allow it."
     }
 }
 

@@ -39,7 +39,7 @@ public enum AccessRight {
         let parts = (arguments.first ?? "").split(separator: ":", omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2, arguments.count <= 2 else {
             throw CommandFailure(
-                "Error! Ask for a right and a name, as in \(Invocation.programName) acl explain service:write api")
+                "Error! Ask for a permission and a name, as in \(Invocation.programName) acl explain service:write api")
         }
         guard let resource = AccessResource(name: parts[0]) else {
             let all = AccessResource.allCases.map(\.name)

@@ -22,7 +22,7 @@ struct ACLStatus: AsyncParsableCommand {
     public static func text(_ answer: AccessObject) -> String {
         var text = "Node \(answer["Node"]), default policy \(answer["DefaultPolicy"])\n\n"
         text += Output.table(
-            [["Token", "AccessorID", "Rights from", "Lacks"]]
+            [["Token", "AccessorID", "Permissions from", "Lacks"]]
                 + answer.list("Slots").map { slot in
                     let grants = slot.texts("Grants").joined(separator: ", ")
                     return [

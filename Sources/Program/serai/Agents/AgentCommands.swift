@@ -74,7 +74,7 @@ struct ClusterInit: AsyncParsableCommand {
         let paths = [keyPath, self.out + "/server.token", self.out + "/agent.token"]
         if let taken = paths.first(where: { FileManager.default.fileExists(atPath: $0) }) {
             throw CommandFailure(
-                "Error! \(taken) already exists: this folder has the files of another cluster. Choose another one with -out"
+                "Error! \(taken) already exists: this directory has the files of another cluster. Choose another one with -out"
             )
         }
         try FileSystem.makeFolder(self.out)

@@ -141,7 +141,7 @@ struct DebugCapture: AsyncParsableCommand {
         }
         try FileSystem.makeFolder(folder)
         for file in files { try Self.save(file.bytes, to: folder + "/" + file.name) }
-        self.api.show("Saved debug folder: \(folder)", orAs: "Path", folder)
+        self.api.show("Saved debug directory: \(folder)", orAs: "Path", folder)
     }
 
     private static func save(_ bytes: [UInt8], to path: String) throws {

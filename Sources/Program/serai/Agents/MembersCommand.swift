@@ -25,7 +25,7 @@ struct MembersCommand: AsyncParsableCommand {
             throw CommandFailure("Error retrieving members: network segments belong to Consul's enterprise edition")
         }
         if let filter { query.append(("filter", filter)) }
-        let answer = try await self.api.client().demand(
+        let answer = try await self.api.listingClient().demand(
             .GET, "/v1/agent/members", query: query, failing: "Error retrieving members")
         let members = try answer.decoded([MemberRow].self).filter { pattern.matches(in: $0.statusText) }
         if members.isEmpty, self.api.format == .json { Output.line("[]") }

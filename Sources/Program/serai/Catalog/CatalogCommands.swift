@@ -39,7 +39,7 @@ struct CatalogNodes: AsyncParsableCommand {
         let path =
             self.service.map { "/v1/catalog/service/" + PercentEncoding.of($0) }
             ?? "/v1/catalog/nodes"
-        let answer = try await self.api.client().demand(
+        let answer = try await self.api.listingClient().demand(
             .GET, path, query: Listing.query(self.api, query), failing: "Error listing nodes")
         if self.api.format == .json { return Output.line(answer.text) }
         var rows = try answer.decoded([NodeRow].self)
@@ -73,7 +73,7 @@ struct CatalogServices: AsyncParsableCommand {
     var nodeMeta: [String] = []
 
     func run() async throws {
-        let client = try self.api.client()
+        let client = try self.api.listingClient()
         var query = try Listing.meta(self.nodeMeta)
         query = Listing.query(self.api, query)
         let failing = "Error listing services"

@@ -215,7 +215,7 @@ struct KVExport: AsyncParsableCommand {
 
     func run() async throws {
         let prefix = try KVPath.one(self.arguments, what: "KEY", emptyAllowed: true)
-        let answer = try await self.api.client().send(.GET, KVPath.of(prefix), query: [("recurse", nil)])
+        let answer = try await self.api.listingClient().send(.GET, KVPath.of(prefix), query: [("recurse", nil)])
         if answer.status == 404 { return Output.line("[]") }
         try answer.demandSuccess(failing: "Error querying agent")
         let items = try answer.decoded([KVRow].self).map { entry in

@@ -54,7 +54,7 @@ struct AuditVerify: ParsableCommand {
         if self.files.contains("-") { throw CommandFailure("Error! - can't be used together with files", code: 2) }
         var found: [(number: UInt64, input: AuditInput)] = []
         for path in self.files {
-            if Folder.exists(path) { throw CommandFailure("Error! \(path) is a folder: name its files", code: 2) }
+            if Folder.exists(path) { throw CommandFailure("Error! \(path) is a directory: name its files", code: 2) }
             let input = AuditInput(path: path)
             var number: UInt64?
             try input.eachLine { line, _ in

@@ -118,7 +118,7 @@ struct DebugLog: AsyncParsableCommand {
         if let commit = document.commitIndex, let applied = document.appliedIndex {
             rows += [["Committed", "\(commit)"], ["Applied", "\(applied)"]]
         }
-        let sound = self.directory == nil ? "none in the entries below" : "none: every checksum is right"
+        let sound = self.directory == nil ? "none in the entries below" : "none: every checksum is correct"
         rows += [
             ["Promised", document.promisedIndex.map { "\($0)" } ?? "-"],
             ["Quarantine", document.quarantinedUntil.map { "until \($0)" } ?? "no"],
@@ -187,7 +187,7 @@ struct DebugSnapshot: AsyncParsableCommand {
     private func read(_ directory: String) throws -> [SnapshotDocument] {
         let path = ServerFolder.snapshots(directory)
         guard FileManager.default.fileExists(atPath: path) else {
-            throw CommandFailure("Error! there is no folder \(path)")
+            throw CommandFailure("Error! there is no directory \(path)")
         }
         do {
             return try SnapshotInspector.summaries(try SnapshotStore(directory: path)).map {

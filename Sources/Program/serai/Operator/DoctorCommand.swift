@@ -48,7 +48,7 @@ struct DoctorCommand: AsyncParsableCommand {
         switch reply {
         case nil:
             return Self.failure(
-                client, "The agent at \(client.base) does not answer in time.",
+                client, "The agent at \(client.base) does not respond in time.",
                 remedy: "Ask another node with -http-addr. If this one hangs, restart it on its machine.",
                 command: "sudo systemctl restart serai")
         case .failure(let error): return Self.noResponse(error, client)
@@ -78,7 +78,7 @@ struct DoctorCommand: AsyncParsableCommand {
     }
 
     private static func refusal(_ reply: AgentReply, _ client: APIClient) -> Report {
-        let text: String = "The agent at \(client.base) answers \(reply.status): \(reply.text.prefix(400))"
+        let text: String = "The agent at \(client.base) responds with \(reply.status): \(reply.text.prefix(400))"
         return switch reply.status {
         case 403:
             self.failure(

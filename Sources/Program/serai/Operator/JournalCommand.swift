@@ -133,8 +133,8 @@ extension JournalChange {
 
     private var nodeSentence: String {
         switch self.Action {
-        case "lost": "node \(self.name) does not answer"
-        case "found": "node \(self.name) answers again"
+        case "lost": "node \(self.name) does not respond"
+        case "found": "node \(self.name) responds again"
         case "created": "node \(self.name) registered (\(self.After))"
         case "deleted": "node \(self.name) deregistered"
         default: "node \(self.name) changed\(self.details)"

@@ -36,7 +36,7 @@ public struct QuorumReport {
         let majority = voters.count / 2 + 1
         guard voters.count - lost.count < majority else {
             return
-                "There is no leader at the moment. A majority of the voters can be reached and elects one within seconds. "
+                "There is no leader at the moment. A quorum of the voters can be reached and elects one within seconds. "
                 + "Try again."
         }
         let rows = lost.map { server -> String in
@@ -45,9 +45,9 @@ public struct QuorumReport {
             return "  \(server.name)  \(server.address)  since \(since) (\(GoDuration.format(.seconds(seconds))))"
         }
         return """
-            There is no leader: \(lost.count) of \(voters.count) voters can't be reached, and a majority is \(majority).
+            There is no leader: \(lost.count) of \(voters.count) voters can't be reached, and quorum is \(majority).
             \(rows.joined(separator: "\n"))
-            Until a majority is back, the cluster answers only ?stale reads. Start these servers again with their old disks. \
+            Until quorum is restored, the cluster serves only ?stale reads. Start these servers again with their old disks. \
             Then nothing is lost, and their addresses may change. Only if that is impossible, use serai operator raft \
             recover (docs/guides/recovery.md, "When quorum is lost").
             """

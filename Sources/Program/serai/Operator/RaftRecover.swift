@@ -154,7 +154,7 @@ struct RaftRecover: AsyncParsableCommand {
         if let names = plan.majority {
             throw CommandFailure(
                 """
-                Error! \(names.joined(separator: ", ")) are a majority. They elect a leader when all of them run, and nothing \
+                Error! \(names.joined(separator: ", ")) are a quorum. They elect a leader when all of them run, and nothing \
                 is lost. Nothing was changed. If they find no leader, their logs say why.
                 """)
         }
@@ -220,7 +220,7 @@ struct RaftRejoin: AsyncParsableCommand {
             """
             \(server.isRunning ? "The server joins the cluster now." : "Start the server: it joins the cluster.") \
             serai operator raft list-peers shows when it votes.
-            Its old log is in \(path). Remove that folder when you no longer need it.
+            Its old log is in \(path). Remove that directory when you no longer need it.
             It may have writes that the cluster has lost. This shows its last 20 entries, and with -from INDEX earlier ones:
               \(Shell.line("serai debug log -data-dir \(path: path)"))
             To go back, first undo the recovery. Then stop this server, and run:

@@ -70,7 +70,7 @@ struct RecoveryReport: Encodable {
         (self.oldLog, self.wayBack) = (copy, command)
         self.text += """
 
-            The log from before is in \(copy). Remove that folder when you no longer need it.
+            The log from before is in \(copy). Remove that directory when you no longer need it.
             To go back to it and give up all later writes, \(steps)
               \(command)
             """
@@ -111,7 +111,7 @@ struct RecoveryReport: Encodable {
         }
         if !self.risks.isEmpty {
             steps.append(
-                "A scheduled backup may have the lost writes: look into the store. The next backup names it in the log, and keeps it."
+                "A scheduled backup may have the lost writes: run serai snapshot list. The next backup names it in the log, and keeps it."
             )
         }
         steps += [

@@ -30,7 +30,7 @@ struct RemainingServer {
             } catch StorageError.locked(_, let process) {
                 guard let answer = try await Self.ask(.look, in: directory) else {
                     throw CommandFailure(
-                        "Error! \(directory) is in use by another process (\(process)), which does not answer. Servers of "
+                        "Error! \(directory) is in use by another process (\(process)), which does not respond. Servers of "
                             + "version 0.3.0 and older never do. Stop it, and run this command again.")
                 }
                 guard case .situation(var situation, let ticket) = answer else { throw Self.failure(answer) }
@@ -109,12 +109,12 @@ struct RemainingServer {
             try await Task.sleep(nanoseconds: 20_000_000)
         }
         return file.answer
-            ?? .failed("the server has ended without an answer: read its log, and run this command again")
+            ?? .failed("the server has ended without a response: read its log, and run this command again")
     }
 
     private static func failure(_ answer: OperatorAnswer?) -> CommandFailure {
         guard case .failed(let reason) = answer else {
-            return CommandFailure("Error! The server does not answer any more. Nothing was changed.")
+            return CommandFailure("Error! The server does not respond any more. Nothing was changed.")
         }
         return CommandFailure("Error! \(reason)")
     }
@@ -187,7 +187,7 @@ struct RemainingServer {
         guard survey.servers.isEmpty, survey.refusing == survey.outdated else { return }
         throw CommandFailure(
             """
-            Error! No server answers that goes on from \(generation), so this log may be the last one. Nothing was changed.
+            Error! No reachable server continues from \(generation), so this log may be the last one. Nothing was changed.
             Start \(generation.survivor.name), and try again. If that cluster runs at other addresses, use -force.
             If it is lost, stop all servers, and run serai operator raft recover with -force on one of them.
             """)

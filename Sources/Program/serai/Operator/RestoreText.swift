@@ -73,7 +73,8 @@ enum RestoreText {
         switch preview.ownToken {
         case .unused, .kept: break
         case .weakened:
-            lines.append("Warning: your own token will lose the right acl:write, so it can't restore another backup.")
+            lines.append(
+                "Warning: your own token will lose the permission acl:write, so it can't restore another backup.")
         case .lost:
             lines.append(
                 "Warning: your own token will be lost. You will need one that works in the backup, or a reset of \(program) acl "

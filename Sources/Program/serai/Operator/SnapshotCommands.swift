@@ -87,6 +87,8 @@ struct SnapshotSave: AsyncParsableCommand {
         var path = try SnapshotFile.one(self.files)
         let client = try self.api.client()
         if !self.parts.isEmpty { path = try await self.named(path, client) }
+        // A snapshot's headers don't say whether there is a leader. Those of a small read do, and cause the warning.
+        if client.stale { _ = try? await client.send(.GET, "/v1/catalog/service/consul") }
         let response = try await client.stream("/v1/snapshot", timeout: .minutes(10), failing: "Error saving snapshot")
         let index = response.headers.first(name: "X-Consul-Index") ?? "unknown"
         try await self.write(response, to: path)

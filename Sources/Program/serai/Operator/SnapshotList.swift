@@ -80,7 +80,7 @@ struct SnapshotList: AsyncParsableCommand {
     func run() async throws {
         guard let place = try self.store.place(self.place) else { return try await self.askServers() }
         if case .folder(let path) = place, !Folder.exists(path) {
-            throw CommandFailure("Error listing backups: there is no folder \(path), or you may not enter it")
+            throw CommandFailure("Error listing backups: there is no directory \(path), or you may not enter it")
         }
         let found: [(name: BackupName, bytes: Int)]
         do { found = try await place.open().backups(of: nil) } catch {
@@ -91,7 +91,7 @@ struct SnapshotList: AsyncParsableCommand {
         if rows.isEmpty {
             var hint = ""
             if case .s3(let location) = place, location.folder.isEmpty {
-                hint = " The default folder is \(place)/consul-snapshot."
+                hint = " The default directory is \(place)/consul-snapshot."
             }
             return Output.error("There are no scheduled backups in \(place).\(hint)")
         }

@@ -54,7 +54,7 @@ struct SnapshotRestore: AsyncParsableCommand {
         if preview?.changesNothing != true, !self.isForced, isTyped,
             !Question.isAgreed("Restore this backup? Only \"yes\" goes on: ")
         {
-            throw CommandFailure("Nothing was restored. -force restores without the question.")
+            throw CommandFailure("Nothing was restored. -force restores without confirmation.")
         }
         Progress.note("Restoring \(backup.size / 1024) KiB")
         let answer = try await self.send(backup, .PUT, "/v1/snapshot", client, then: "The servers replicate the backup")
