@@ -9,13 +9,14 @@ extension ConfigEntry {
 
     public var isPermissive: Bool { self.fields.text("MutualTLSMode") == "permissive" }
 
+    fileprivate var hasSDS: Bool {
+        let listeners: [EntryFields] = self.fields.list("Listeners")
+        return ([self.fields] + listeners + listeners.flatMap { $0.list("Services") }).contains(where: \.namesSDS)
+    }
+
     /// The level that the cluster must have before it stores this entry.
     public var featureLevel: UInt32 {
-        let listeners: [EntryFields] = self.fields.list("Listeners")
-        let services: [EntryFields] = listeners.flatMap { $0.list("Services") }
-        let blocks: [EntryFields] = [self.fields] + listeners + services
-        let hasSDS: Bool = blocks.contains { !$0.object("TLS").object("SDS").isEmpty }
-        let isNew: Bool = hasSDS || self.isPermissive || !self.fields.list("EnvoyExtensions").isEmpty
+        let isNew: Bool = self.hasSDS || self.isPermissive || !self.fields.list("EnvoyExtensions").isEmpty
         return isNew ? Self.extensionsLevel : Registry.documentsLevel
     }
 }
@@ -51,7 +52,7 @@ extension ServiceGraph {
 
     /// The feature level says nothing about client agents, and each of them configures its own proxies.
     private var agentConflict: String? {
-        guard let entry, let first = entry.fields.list("EnvoyExtensions").first?.text("Name") else { return nil }
+        guard let entry, entry.hasSDS || !entry.fields.list("EnvoyExtensions").isEmpty else { return nil }
         var nodes: [Node] = []
         if entry.kind == .proxyDefaults {
             nodes = self.registry.allNodes().value
@@ -60,7 +61,8 @@ extension ServiceGraph {
             for instance in self.registry.instances(ofService: entry.name).value { nodes.append(instance.node) }
         }
         guard nodes.contains(where: { self.ignoresExtensions($0) }) else { return nil }
-        return "EnvoyExtensions: some agents have an older version that would ignore \(first): upgrade them first"
+        let field: String = entry.hasSDS ? "SDS" : "EnvoyExtensions"
+        return "\(field): some agents have an older version that would ignore this field: upgrade them first"
     }
 
     private func ignoresExtensions(_ node: Node) -> Bool {

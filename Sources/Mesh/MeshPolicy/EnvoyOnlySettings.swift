@@ -1,4 +1,3 @@
-import HCL
 import Registry
 import Units
 
@@ -11,7 +10,7 @@ public struct EnvoyOnlySettings: Sendable, Equatable {
     /// The settings without which nobody gets more access.
     public private(set) var ignored: [String] = []
 
-    fileprivate mutating func add(_ document: Document) {
+    fileprivate mutating func add(_ document: Document, isHTTP: Bool) {
         let place: String = "\(document.kind)/\(document.name)"
         guard let entry = ConfigEntry(document) else {
             self.inbound.append("the unreadable entry \(place)")
@@ -19,14 +18,16 @@ public struct EnvoyOnlySettings: Sendable, Equatable {
             return
         }
         let fields: EntryFields = entry.fields
-        for one in fields.list("EnvoyExtensions") {
-            let text: String = "the extension \(one.text("Name")) of \(place)"
-            if entry.with(onlyExtension: one.value).restrictingExtensions.isEmpty {
+        for one in EnvoyExtension.all(in: fields, isShared: entry.kind == .proxyDefaults) {
+            let text: String = "the extension \(one.name) of \(place)"
+            // Envoy spares a `tcp` service the scripts for the whole mesh, too.
+            let isSpared: Bool = one.isShared && one.isInbound && one.needsHTTP && one.kind != .authorization && !isHTTP
+            if !one.isFilter || !one.failsClosed || one.proxyType != EnvoyExtension.sidecar || isSpared {
                 self.ignored.append(text)
-            } else if Self.isOutbound(one.object("Arguments")) {
-                self.outbound.append(text)
-            } else {
+            } else if one.isInbound {
                 self.inbound.append(text)
+            } else {
+                self.outbound.append(text)
             }
         }
         var names: [String] = ["MaxInboundConnections", "MaxRequestHeadersKB", "RateLimits"].filter { fields.has($0) }
@@ -37,22 +38,6 @@ public struct EnvoyOnlySettings: Sendable, Equatable {
         if fields.object("PrioritizeByLocality").text("Mode") == "failover" { names.append("PrioritizeByLocality") }
         self.ignored += names.map { "\($0) of \(place)" }
     }
-
-    /// `lua` says `Listener`, and the others `ListenerType`.
-    private static func isOutbound(_ arguments: EntryFields) -> Bool {
-        let names: [String] = (arguments.value.fields ?? []).map(\.name)
-        return names.contains { $0.asciiLowercased.hasPrefix("listener") && arguments.text($0) == "outbound" }
-    }
-}
-
-extension ConfigEntry {
-    fileprivate func with(onlyExtension one: HCLValue) -> ConfigEntry {
-        var fields: [HCLField] = (self.content.fields ?? []).filter { $0.name != "EnvoyExtensions" }
-        fields.append(HCLField("EnvoyExtensions", HCLValue(.list([one]))))
-        var entry: ConfigEntry = self
-        entry.content = HCLValue(.object(fields))
-        return entry
-    }
 }
 
 extension Registry {
@@ -62,7 +47,8 @@ extension Registry {
         let own: Answer<Document?> = self.document(
             ConfigEntry.Kind.serviceDefaults.rawValue, namedExactly: ConfigEntry.documentName(service))
         var settings: EnvoyOnlySettings = .init()
-        for case let document? in [shared.value, own.value] { settings.add(document) }
+        let isHTTP: Bool = self.serviceSettings(service).value.protocol.isHTTP
+        for case let document? in [shared.value, own.value] { settings.add(document, isHTTP: isHTTP) }
         return Answer(value: settings, index: max(shared.index, own.index), watch: shared.watch + own.watch)
     }
 }

@@ -1,5 +1,6 @@
 import APIAnswers
 import APIClient
+import JSON
 import Logging
 import Units
 

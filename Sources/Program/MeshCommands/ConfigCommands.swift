@@ -3,6 +3,7 @@ import ArgumentParser
 import Files
 import HCL
 import MeshPolicy
+import NIOCore
 import Terminal
 import Units
 

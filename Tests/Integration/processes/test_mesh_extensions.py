@@ -6,7 +6,7 @@ import concurrent.futures
 
 import grpc
 import pytest
-from harness import eventually, free_port
+from harness import eventually, free_port, request
 
 
 def lua(code, listener="inbound"):
@@ -114,6 +114,33 @@ def test_scripts_and_modules_run_in_order_and_an_override_applies(mesh, tmp_path
     answers(api, 200, "none")
     mesh.write(defaults(required(lua("error('broken')"))))
     answers(api, 500, "a required script has failed")
+    mesh.write(defaults())
+    answers(api, 200)
+    mesh.write(defaults(required(lua("end function envoy_on_response(handle) error('broken')"))))
+    answers(api, 500, "a required script has failed")
+
+
+def test_a_removed_extension_refuses_no_call_on_a_pooled_connection(mesh):
+    api = start(mesh, authz("HttpService", {"URI": f"localhost:{mesh.workload(lambda _: '').port}"}))
+    api.reaches("api")
+    mesh.write(defaults())
+    eventually(lambda: api.envoy.stat("cluster_manager.cluster_removed"))
+    api.envoy.wait()
+    assert [api.call("api").status for _ in range(3)] == [200] * 3
+
+
+def test_an_api_gateway_runs_its_extensions(mesh):
+    start(mesh)
+    port, script = free_port(), lua("handle:headers():add('x-mark', 'edge')")
+    script["Arguments"]["ProxyType"] = "api-gateway"
+    mesh.write(
+        {**defaults(script), "Name": "edge"},
+        {"Kind": "api-gateway", "Name": "edge", "Listeners": [{"Port": port, "Protocol": "http"}]},
+        {"Kind": "http-route", "Name": "r", "Parents": [{"Name": "edge"}], "Rules": [{"Services": [{"Name": "api"}]}]},
+    )
+    mesh.allow("edge", "api")
+    url = f"http://{mesh.gateway('api', 'edge').node.host}:{port}/"
+    eventually(lambda: request(url).text, "edge".__eq__)
 
 
 def test_a_script_gets_no_request_past_the_intentions(mesh):
@@ -183,6 +210,15 @@ def test_a_broken_required_script_denies_calls_until_it_is_repaired(mesh):
     shows(api, "script load error")
     mesh.write(defaults(required(lua(""))))
     api.reaches("api")
+    # An earlier filter chain keeps the name of a removed script in use.
+    mesh.write(defaults())
+    eventually(api.envoy.config, lambda text: "a required script has failed" not in text)
+    mesh.write(defaults(required(lua("this is no Lua"))))
+    answers(api, 403)
+    mesh.write(defaults(required(lua(""))))
+    api.reaches("api")
+    mesh.write(defaults(required(lua("this is no Lua")), required(lua(""))))
+    answers(api, 403)
 
 
 def test_code_needs_the_permission_for_the_whole_mesh(cluster, mesh):

@@ -33,7 +33,7 @@ def content(cluster):
 
 
 def keys(cluster, right, prefix=""):
-    """A token for the pages, with this right on keys."""
+    """A token for the pages, with this permission on keys."""
     return cluster.token(READER + f'key_prefix "{prefix}" {{ policy = "{right}" }}')
 
 

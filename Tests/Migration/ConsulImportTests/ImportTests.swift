@@ -147,6 +147,35 @@ struct ImportTests {
         #expect(leftOut.isEmpty && !body.contains("DialedDirectly"))
     }
 
+    @Test(
+        arguments: [
+            ("service-defaults", #""MutualTLSMode":"permissive""#),
+            ("service-defaults", #""ExternalSNI":"web.example""#),
+            ("service-defaults", #""MaxRequestHeadersKB":96"#),
+            ("service-resolver", #""PrioritizeByLocality":{"Mode":"failover"}"#),
+            ("ingress-gateway", #""TLS":{"Enabled":true,"SDS":{"ClusterName":"a","CertResource":"b"}}"#),
+        ] + Self.extensions)
+    func aSettingOfTheMeshComesAlong(kind: String, field: String) throws {
+        let (registry, leftOut) = try self.restored([(22, #"{"Kind":"\#(kind)","Name":"web",\#(field)}"#)])
+        let stored = try JSONValue.parse(try #require(registry.document(kind, "web").value).body)
+        let (name, value) = try #require(try JSONValue.parse(Array("{\(field)}".utf8)).fields.first)
+        #expect(leftOut.isEmpty && stored.fields[name] == value)
+    }
+
+    private static let extensions: [(String, String)] = [
+        ("lua", #""Listener":"inbound","Script":"a = 1""#),
+        ("ext-authz", #""Config":{"GrpcService":{"Target":{"URI":"localhost:1"}}}"#),
+        ("otel-access-logging", #""Config":{"GrpcService":{"Target":{"Service":{"Name":"a"}}}}"#),
+        (
+            "wasm",
+            #""ListenerType":"inbound","PluginConfig":{"VmConfig":{"Code":{"Local":{"Filename":"/a"}}}},"Protocol":"http""#
+        ),
+        (
+            "property-override",
+            #""Patches":[{"Op":"add","Path":"/respect_dns_ttl","ResourceFilter":{"ResourceType":"cluster","TrafficDirection":"outbound"},"Value":false}]"#
+        ),
+    ].map { ("service-defaults", #""EnvoyExtensions":[{"Name":"builtin/\#($0)","Arguments":{\#($1)}}]"#) }
+
     @Test func aCallerOfAPeerIsLeftOutAlone() throws {
         let entry = """
             {"Kind": "service-intentions", "Name": "db",

@@ -59,16 +59,22 @@ extension EnvoyExtension {
         return """
             (function(...) \(written)
             end)()
-            local inner = envoy_on_request
-            if inner then
-              function envoy_on_request(handle)
+            local function guarded(inner, refuse)
+              return inner and function(handle)
                 local ok, problem = pcall(inner, handle)
                 if not ok then
                   handle:logErr(tostring(problem))
-                  handle:respond({[":status"] = "500"}, "a required script has failed")
+                  refuse(handle, "a required script has failed")
                 end
               end
             end
+            envoy_on_request = guarded(envoy_on_request, function(handle, text)
+              handle:respond({[":status"] = "500"}, text)
+            end)
+            envoy_on_response = guarded(envoy_on_response, function(handle, text)
+              handle:headers():replace(":status", "500")
+              handle:body(true):setBytes(text)
+            end)
             """
     }
 }

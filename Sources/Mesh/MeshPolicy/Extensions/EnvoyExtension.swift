@@ -58,19 +58,21 @@ public struct EnvoyExtension: Sendable, Equatable {
     public var needsHTTP: Bool { self.isFilter && !self.isNetworkFilter && !self.usesGRPC }
 
     static func all(in entry: EntryFields, isShared: Bool = false) -> [EnvoyExtension] {
-        var counts: [String: Int] = [:]
-        return entry.list("EnvoyExtensions").map { fields in
-            var one: EnvoyExtension = .init(fields, isShared: isShared)
-            let stem: String = [
-                String(one.name.trimmingPrefix("builtin/")), isShared ? "global" : "service", one.proxyType,
-                one.isInbound ? "inbound" : "outbound",
-            ].joined(separator: "_")
-            // Optional ones come and go without renaming the others.
-            let group: String = stem + (one.isNetworkFilter ? "_tcp" : "") + (one.failsClosed ? "" : "_optional")
-            one.id = "\(group)_\(counts[group, default: 0])"
-            counts[group, default: 0] += 1
-            return one
+        var all: [EnvoyExtension] = entry.list("EnvoyExtensions").map { EnvoyExtension($0, isShared: isShared) }
+        for (group, places) in Dictionary(grouping: all.indices, by: { all[$0].group }) {
+            // Envoy keeps the last good settings under a name. Those of a neighbor must not stand in for a new, broken one.
+            for (number, place) in places.enumerated() { all[place].id = "\(group)_\(number + 1)_of_\(places.count)" }
         }
+        return all
+    }
+
+    /// Optional ones come and go without renaming the others.
+    private var group: String {
+        let stem: String = [
+            String(self.name.trimmingPrefix("builtin/")), self.isShared ? "global" : "service", self.proxyType,
+            self.isInbound ? "inbound" : "outbound",
+        ].joined(separator: "_")
+        return stem + (self.isNetworkFilter ? "_tcp" : "") + (self.failsClosed ? "" : "_optional")
     }
 
     private init(_ fields: EntryFields, isShared: Bool) {
@@ -138,11 +140,6 @@ extension ConfigEntry {
         }
     }
 
-    /// The names of the extensions that restrict access at a sidecar.
-    public var restrictingExtensions: [String] {
-        self.guards.filter { $0.proxyType == EnvoyExtension.sidecar }.map(\.name)
-    }
-
     /// True if a filter that restricts access is new, or if the overrides of listeners differ.
     func extensionsCloseConnections(after old: ConfigEntry?) -> Bool {
         !Set(self.guards.map(\.id)).isSubset(of: old?.guards.map(\.id) ?? [])
@@ -173,6 +170,9 @@ extension UnusedSettings {
             let path: String = "EnvoyExtensions[\(place)]."
             self.note(
                 ["ConsulVersion", "EnvoyVersion"], of: written, at: path, "the extension applies to all versions")
+            self.note(
+                one.isRequired && one.arguments["Script"]?.text?.contains("bodyChunks") == true, path + "Required",
+                "Envoy can't stop a call when its script fails after bodyChunks()")
             let isBefore: Bool = [.beforeFirstMatch, .beforeLastMatch].contains(one.location)
             let isEarly: Bool =
                 one.location == .first || one.neighbor.hasSuffix(".jwt_authn")

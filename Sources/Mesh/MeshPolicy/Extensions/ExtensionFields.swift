@@ -85,7 +85,7 @@ extension EnvoyExtension.Kind {
             "Config", grpcService, httpService, EntryField.text("BootstrapMetadataLabelsKey", "StatPrefix"),
             EntryField.flags("ClearRouteCache", "IncludePeerCertificate"),
             EntryField.texts("MetadataContextNamespaces"),
-            EntryField.flags("FailureModeAllow").checked(.notOffered("calls fail while the server does not answer")),
+            EntryField.flags("FailureModeAllow").checked(.notOffered("calls fail while the server does not respond")),
             EntryField.integers("StatusOnError").checked(.errorStatus),
             EntryField.object(
                 "WithRequestBody", EntryField.integers("MaxRequestBytes").checked(.required, .count),

@@ -55,7 +55,7 @@ public struct GrantCheck: Sendable {
         // The stream's token may be enough.
         case (.writable, .failure): self.knowsRegistration = false
         case (.stream(let service), .failure(.denied(let text))) where self.knowsRegistration:
-            let advice = "Give this right to Envoy's token, or to the token that registers the gateway"
+            let advice = "Give this permission to Envoy's token, or to the token that registers the gateway"
             self.grant.problems.insert(Self.refusal(of: service, "\(text). \(advice)"))
         case (.stream, .failure): return self.grant = self.unchanged
         case (.registration, .failure(.denied("ACL not found"))): return self.blameEndedToken()
@@ -71,7 +71,7 @@ public struct GrantCheck: Sendable {
     private mutating func blameEndedToken() {
         let reason =
             "the token that registered the gateway was deleted or has expired, and Envoy's token lacks service:write "
-            + "on the service. Register the gateway again with a token that has this right"
+            + "on the service. Register the gateway again with a token that has this permission"
         self.grant.problems = Set(
             self.grant.problems.map { $0.service.isEmpty ? $0 : Self.refusal(of: $0.service, reason) })
     }

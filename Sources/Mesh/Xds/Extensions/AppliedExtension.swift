@@ -71,7 +71,7 @@ struct AppliedExtension {
         let substitute: Google_Protobuf_Any = try isHTTP ? .init(encoding: requests) : .init(encoding: connections)
 
         var filter: Link = .init()
-        let prefix: String = self.source.failsClosed ? MeshName.guardPrefix : "extension:"
+        let prefix: String = self.source.failsClosed ? MeshName.guardPrefix : MeshName.extensionPrefix
         filter.name = "\(prefix)\(self.source.id):\(isHTTP ? "http" : "tcp")"
         filter.configDiscovery.configSource = .stream
         filter.configDiscovery.defaultConfig = substitute

@@ -53,7 +53,10 @@ extension ProxySnapshot {
         case .cluster:
             self.clusters.contains { $0.name == name } ? false : name.hasPrefix(MeshName.localApp) ? true : nil
         case .listener, .route:
-            name.hasPrefix("exposed_path_") ? nil : name.prefix { $0 != ":" } == MeshName.publicListener
+            self.exposedPaths.contains { path in name.prefix { $0 != ":" } == MeshName.exposedPath(path) }
+                ? nil
+                : name == MeshName.publicListener
+                    || name == MeshName.listener(MeshName.publicListener, self.publicAddress.0, self.publicAddress.1)
         }
     }
 

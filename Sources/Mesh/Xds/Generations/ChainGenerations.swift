@@ -14,6 +14,8 @@ struct ChainGenerations: Sendable {
         var purpose: String
         /// What it checks before it lets traffic pass.
         var demands: Set<String>
+        /// The names of its HTTP filters that come from extensions.
+        var extensions: [String]
         /// A listener with only this chain. Protobuf adds it to the chains of the listener before these bytes.
         var bytes: Data
     }
@@ -91,6 +93,7 @@ extension ChainGenerations {
             written.name, written.hasFilterChainMatch ? try written.filterChainMatch.shortHash : "",
         ]
         var demands: [String] = try written.tlsDemands + written.filters.map(\.name).filter(restrictsAccess)
+        var extensions: [String] = []
         for (place, filter) in written.filters.enumerated() {
             if filter.typedConfig.isA(EnvoyTcpProxy.self) {
                 purpose.append(try EnvoyTcpProxy(serializedBytes: filter.typedConfig.value).statPrefix)
@@ -100,6 +103,8 @@ extension ChainGenerations {
                 var manager = try EnvoyHttpConnectionManager(serializedBytes: filter.typedConfig.value)
                 purpose.append(manager.statPrefix)
                 demands += manager.demands
+                extensions = manager.httpFilters.map(\.name)
+                    .filter { $0.hasPrefix(MeshName.guardPrefix) || $0.hasPrefix(MeshName.extensionPrefix) }
                 let drain: EnvoyHttpFilter = try DrainFilter.filter(for: manager, sources: sources)
                 self.drainFilters.insert(drain.name)
                 manager.httpFilters.insert(drain, at: 0)
@@ -111,7 +116,9 @@ extension ChainGenerations {
         var alone = EnvoyListener()
         alone.filterChains = [chain]
         self.current.append(
-            Chain(name: chain.name, purpose: label, demands: Set(demands), bytes: try alone.serializedBytes()))
+            Chain(
+                name: chain.name, purpose: label, demands: Set(demands), extensions: extensions,
+                bytes: try alone.serializedBytes()))
         return chain
     }
 }

@@ -6,10 +6,10 @@ import SwiftProtobuf
 /// Each chain begins with a Lua filter that has no script. Once the chain has a successor, the filter gets one. The next response then
 /// has `Connection: close`, or comes with a GOAWAY. Running requests and streams go on.
 enum DrainFilter {
-    private static let prefix: String = "drain:"
+    fileprivate static let prefix: String = "drain:"
 
     /// Envoy 1.36 lacks this function.
-    private static let script: String = """
+    fileprivate static let script: String = """
         function envoy_on_request(request)
           local stream = request:streamInfo()
           if stream.drainConnectionUponCompletion then stream:drainConnectionUponCompletion() end
@@ -27,18 +27,35 @@ enum DrainFilter {
         filter.configDiscovery.applyDefaultConfigWithoutWarming = true
         return filter
     }
+}
 
-    /// The resources for those of the names that are such filters.
-    static func resources(_ names: Set<String>, listeners: AdsSession.Subscription) -> [EncodedResource] {
-        let used: [EncodedResource] =
-            listeners.held.values.compactMap(\.resource) + (listeners.underway.map { Array($0.resources.values) } ?? [])
-        return names.filter { $0.hasPrefix(Self.prefix) }.compactMap { name in
-            var content = EnvoyLua()
-            if !used.contains(where: { $0.generations?.drainFilters.contains(name) == true }) {
-                content.defaultSourceCode.inlineString = Self.script
-            }
+extension AdsSession {
+    /// Adds the filters whose settings depend on the listeners that this client has.
+    func addFiltersOfEarlierChains(to target: inout ResourceSet) {
+        let held: [ChainGenerations] = self[.listener].held.values.compactMap { $0.resource?.generations }
+        let sent: [ChainGenerations] = self[.listener].underway?.resources.values.compactMap(\.generations) ?? []
+        for name in self[.filter].names where target[.filter][name] == nil {
             // Only messages with required fields fail to encode.
-            return try? EncodedResource.filter(name, content)
+            if name.hasPrefix(DrainFilter.prefix) {
+                var content = EnvoyLua()
+                if !(held + sent).contains(where: { $0.drainFilters.contains(name) }) {
+                    content.defaultSourceCode.inlineString = DrainFilter.script
+                }
+                target[.filter][name] = try? .filter(name, content)
+            } else if held.contains(where: { $0.earlier.contains { $0.extensions.contains(name) } }),
+                !held.contains(where: { $0.current.contains { $0.extensions.contains(name) } })
+            {
+                // A removed extension must not ask a server whose cluster is gone. This filter lets everything pass.
+                target[.filter][name] = try? .filter(name, EnvoyHTTPRBAC())
+            }
+        }
+        // If such an extension returns broken, Envoy would keep the filter that lets everything pass.
+        for name in self[.filter].refusals.keys where name.hasPrefix(MeshName.guardPrefix) {
+            var closed = EnvoyHTTPRBAC()
+            closed.rules = EnvoyRBAC()
+            let forms: [EncodedResource] = [EnvoyHTTPRBAC(), closed].compactMap { try? .filter(name, $0) }
+            guard forms.contains(where: { $0.version == self[.filter].held[name]?.version }) else { continue }
+            target[.filter][name]?.addPlainer(forms.last)
         }
     }
 }

@@ -48,7 +48,10 @@ extension ProxySnapshot {
         locality.lbEndpoints = [endpoint]
         cluster.loadAssignment.clusterName = name
         cluster.loadAssignment.endpoints = [locality]
-        if !`protocol`.isHTTP { cluster.refuseWhileDead() }
+        // An error response on an exposed path would count, too.
+        if !`protocol`.isHTTP, !self.exposedPaths.contains(where: { self.cluster(of: $0).name == name }) {
+            cluster.refuseWhileDead()
+        }
         try cluster.speak(`protocol`)
         return cluster
     }

@@ -185,7 +185,7 @@ extension ProxySnapshot {
     }
 
     /// The service's own cluster fits, unless the path has another port or is the only thing that needs HTTP/2.
-    private func cluster(of path: ProxyRegistration.ExposedPath) -> (port: Int, name: String) {
+    func cluster(of path: ProxyRegistration.ExposedPath) -> (port: Int, name: String) {
         let own = self.registration.localPort
         let port = path.localPort > 0 ? path.localPort : own
         let needsOther = path.protocol == .http2 && port > 0 && ![.http2, .grpc].contains(self.spokenProtocol)
@@ -194,7 +194,7 @@ extension ProxySnapshot {
         return (port, MeshName.exposedCluster(port, isSecond: isMixed && path.protocol == .http2))
     }
 
-    private var exposedPaths: [ProxyRegistration.ExposedPath] {
+    var exposedPaths: [ProxyRegistration.ExposedPath] {
         if !self.registration.exposedPaths.isEmpty { return self.registration.exposedPaths }
         return self.settings.expose.paths.map {
             .init(path: $0.path, localPort: $0.localPathPort, listenerPort: $0.listenerPort, protocol: $0.protocol)

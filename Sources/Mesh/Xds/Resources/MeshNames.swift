@@ -63,6 +63,8 @@ enum MeshName {
 
     /// Begins the name of each filter that restricts access. Connections that were opened without such a filter are closed.
     static let guardPrefix: String = "guard:"
+    /// Begins the names of the other filters of extensions.
+    static let extensionPrefix: String = "extension:"
 
     /// The cluster for rules of a gateway that name no service.
     static let nowhere = "nowhere"

@@ -63,7 +63,8 @@ extension AdsSession {
         let type = self[kind]
         var changed: [EncodedResource] = []
         func look(_ wanted: EncodedResource) {
-            let resource = type.form(of: wanted)
+            // A filter is due for a retry: its file may exist by now.
+            let resource = kind == .filter && type.due.contains(wanted.name) ? wanted : type.form(of: wanted)
             if !type.due.contains(resource.name) {
                 if type.held[resource.name]?.version == resource.version, type.doubts[resource.name] == nil { return }
                 if type.refusals[resource.name]?.versions.contains(resource.version) == true { return }

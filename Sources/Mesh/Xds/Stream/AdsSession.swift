@@ -73,11 +73,7 @@ public struct AdsSession: Sendable {
         }
         guard var target = self.target else { return directives }
         for kind in ResourceType.allCases {
-            if kind == .filter, !self[kind].names.isEmpty {
-                for filter in DrainFilter.resources(self[kind].names, listeners: self[.listener]) {
-                    target.insert(kind, filter)
-                }
-            }
+            if kind == .filter { self.addFiltersOfEarlierChains(to: &target) }
             self.types[kind.rawValue].recognize(target[kind])
             self.types[kind.rawValue].forgetOldRefusals(target[kind])
         }
