@@ -47,6 +47,7 @@ def test_a_proxy_follows_a_query_and_the_health_of_its_instances(mesh):
 
 
 def test_the_token_of_the_query_decides_or_else_that_of_the_proxy(mesh):
+    mesh.cluster.expect("does not get all instances of a prepared query")
     server = mesh.cluster.any_server()
     mesh.allow("web", "api")
     api = mesh.service("api", mesh.cluster.agent(2))

@@ -151,10 +151,16 @@ private struct Subscribed {
     }
 
     /// Returns the client's answer.
-    mutating func take(_ response: EnvoyDeltaDiscoveryResponse) -> EnvoyDeltaDiscoveryRequest {
+    mutating func take(_ response: EnvoyDeltaDiscoveryResponse) throws -> EnvoyDeltaDiscoveryRequest {
         for resource in response.resources where response.typeURL == self.type.url {
             self.held = self.held ?? [:]
             self.held?[resource.name] = [UInt8](resource.resource.value)
+            guard self.type == .listener else { continue }
+            // Earlier filter chains stay, but get no new connections.
+            var listener = try EnvoyListener(serializedBytes: resource.resource.value)
+            let current = listener.filterChainMatcher.onNoMatch.action.name
+            listener.filterChains.removeAll { $0.name != current }
+            self.held?[resource.name] = try listener.serializedBytes()
         }
         for name in response.removedResources { self.held?[name] = nil }
         var accepted = EnvoyDeltaDiscoveryRequest()

@@ -64,7 +64,7 @@ struct AppliedExtension {
             self.source.isFilter ? self.source.settings(isHTTP: isHTTP, cluster: self.cluster ?? "") : nil
         let closes: Bool = self.problem == nil ? self.source.isFilter && self.closesTCP : self.source.failsClosed
         guard settings != nil || closes else { return }
-        // It stands in while Envoy has accepted no settings. Empty rules admit nobody, and missing rules everybody.
+        // It stands in while Envoy lacks or refuses the settings. Empty rules admit nobody, and missing rules everybody.
         var (requests, connections): (EnvoyHTTPRBAC, EnvoyNetworkRBAC) = (.init(), .init())
         connections.statPrefix = "extension"
         if self.source.failsClosed { (requests.rules, connections.rules) = (EnvoyRBAC(), EnvoyRBAC()) }
@@ -80,8 +80,10 @@ struct AppliedExtension {
         if settings == nil { filter.name += ":closed" }
         var resource: EnvoyTypedExtensionConfig = .init()
         (resource.name, resource.typedConfig) = (filter.name, substitute)
+        let plain = try EncodedResource(resource.name, resource)
         if let settings, self.problem == nil { resource.typedConfig = Google_Protobuf_Any(settings) }
         set.insert(.filter, try EncodedResource(resource.name, resource))
+        set[.filter][resource.name]?.addPlainer(plain)
         filters.insert(filter, at: max(first, min(self.place(among: filters) ?? .max, filters.count - 1)))
     }
 

@@ -49,13 +49,5 @@ extension AdsSession {
                 target[.filter][name] = try? .filter(name, EnvoyHTTPRBAC())
             }
         }
-        // If such an extension returns broken, Envoy would keep the filter that lets everything pass.
-        for name in self[.filter].refusals.keys where name.hasPrefix(MeshName.guardPrefix) {
-            var closed = EnvoyHTTPRBAC()
-            closed.rules = EnvoyRBAC()
-            let forms: [EncodedResource] = [EnvoyHTTPRBAC(), closed].compactMap { try? .filter(name, $0) }
-            guard forms.contains(where: { $0.version == self[.filter].held[name]?.version }) else { continue }
-            target[.filter][name]?.addPlainer(forms.last)
-        }
     }
 }

@@ -11,8 +11,8 @@ public enum ResourceType: Int, Sendable, CaseIterable, Comparable {
 
     public static func < (left: ResourceType, right: ResourceType) -> Bool { left.rawValue < right.rawValue }
 
-    /// A route may rely on a filter, such as the one that checks its tokens.
-    static let inOrderOfSending: [ResourceType] = [.secret, .cluster, .endpoint, .listener, .filter, .route]
+    /// Listeners and routes may rely on a filter, such as the one that checks tokens.
+    static let inOrderOfSending: [ResourceType] = [.secret, .cluster, .endpoint, .filter, .listener, .route]
 
     private static let prefix = "type.googleapis.com/"
 

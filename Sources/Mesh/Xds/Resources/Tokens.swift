@@ -31,7 +31,7 @@ extension ProxySnapshot {
             (demanded.isEmpty ? [] : [.any(demanded.map { .provider($0) })]) + others.map { .optional($0) })
         var filter = EnvoyJwtAuthentication(issuers)
         if !issuers.isEmpty { filter.rules = [rule] }
-        return try EnvoyHttpFilter(MeshName.tokens(route: route), filter, discoveredIn: &set)
+        return try filter.discovered(route: route, &set)
     }
 
     /// The filters for an API gateway, where each route demands its own tokens.
@@ -47,7 +47,7 @@ extension ProxySnapshot {
                 filter.requirementMap[token.requirementName(names)] = .any(names.map { .provider($0) })
             }
         }
-        return [try EnvoyHttpFilter(MeshName.tokens(route: route), filter, discoveredIn: &set), access]
+        return [try filter.discovered(route: route, &set), access]
     }
 
     /// The settings of a route that demands a token.
@@ -98,6 +98,13 @@ extension EnvoyMetadataMatcher {
 }
 
 extension EnvoyJwtAuthentication {
+    /// If Envoy refuses a key set, no token is valid.
+    fileprivate func discovered(route: String, _ set: inout ResourceSet) throws -> EnvoyHttpFilter {
+        let filter = try EnvoyHttpFilter(MeshName.tokens(route: route), self, discoveredIn: &set)
+        set[.filter][filter.name]?.addPlainer(try .filter(filter.name, EnvoyJwtAuthentication()))
+        return filter
+    }
+
     fileprivate init(_ issuers: [TokenIssuer]) {
         self.init()
         for issuer in issuers { self.providers[issuer.provider.name] = EnvoyJwtProvider(issuer) }

@@ -3,6 +3,9 @@ extension AdsSession {
     mutating func responses(_ target: ResourceSet) -> [Directive] {
         var directives: [Directive] = []
         for kind in ResourceType.inOrderOfSending where self[kind].isOpen && self[kind].underway == nil {
+            if kind == .listener, self[.filter].underway?.resources.values.allSatisfy(\.plainer.isEmpty) == false {
+                continue
+            }
             if let response = self.response(kind, target[kind]) { directives.append(.send(response)) }
         }
         return directives
@@ -16,7 +19,7 @@ extension AdsSession {
         guard !changed.isEmpty || !removed.isEmpty || !missing.isEmpty || mayBeEmpty else { return nil }
         // After a refusal, send the good resources first, and then the doubtful ones one at a time.
         let suspects = self[kind].suspects
-        let good = changed.filter { !suspects.contains($0.name) }
+        let good = changed.filter { !suspects.contains($0.name) && (kind != .filter || $0.plainer.isEmpty) }
         changed = good.isEmpty ? Array(changed.prefix(1)) : good
         if kind == .listener { changed = changed.map { $0.keepingChains(of: self[kind].held[$0.name]?.resource) } }
 

@@ -12,6 +12,8 @@
 ///   the newest state, and no queue grows.
 /// - If a client refuses a response, it may have applied any part but the bad resource. So the removals are sent again,
 ///   and the resources one at a time. The bad one is not sent again until it or its `Needs` change, or until `retry`.
+/// - Envoy remembers a filter that it has refused. It accepts the same one again unread, and refuses each new chain that names
+///   it. So a filter that may be bad has a plainer form to replace it. It is sent alone, and listeners wait for the result.
 public struct AdsSession: Sendable {
     public enum Variant: String, Sendable {
         /// The client gets only the differences (`DeltaAggregatedResources`).
@@ -111,7 +113,8 @@ public struct AdsSession: Sendable {
     private func retriable(_ kind: ResourceType) -> [String] {
         self[kind].refusals.keys.filter { name in
             guard let resource = self.target?[kind][name] else { return false }
-            return kind == .listener ? !self[kind].holdsPlainerForm(of: resource) : resource.plainer.isEmpty
+            return kind == .listener
+                ? !self[kind].holdsPlainerForm(of: resource) : kind == .filter || resource.plainer.isEmpty
         }
     }
 }

@@ -137,8 +137,8 @@ extension AdsSession.Subscription {
         }
         self.suspects.remove(name)
         self.doubts[name]?.removeAll { $0.version == resource.version }
-        // Envoy stores a secret before it tries it, so the good one must come again.
-        if kind == .secret { self.doubt(name) }
+        // Envoy stores a secret or a filter before it tries it, so the good one must come again.
+        if kind == .secret || kind == .filter { self.doubt(name) }
         let last: AdsSession.Refusal? = self.refusals[name]
         let earlier: AdsSession.Refusal? = underway.plainer.isEmpty ? nil : last
         let refusal = AdsSession.Refusal(
