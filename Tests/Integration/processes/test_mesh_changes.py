@@ -1,5 +1,5 @@
-# takes: 60 s
-# needs: envoy, grpcio 1.86.1
+# takes: 100 s
+# needs: envoy, envoy 1.36.4, grpcio 1.86.1
 """Settings and certificates change under open calls. `SettingsTableTests` holds the same for each single field."""
 
 import base64
@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import pytest
-from harness import PRODUCTION, Connection, eventually, free_port, run, stays, tls_context
+from harness import PRODUCTION, Connection, eventually, find_envoy, free_port, run, stays, tls_context
 
 SETTING = PRODUCTION.sized(servers=1, agents=2)
 DRAIN = 4
@@ -168,7 +168,8 @@ def provider(key):
 
 
 @pytest.fixture
-def scene(mesh, folder):
+def scene(request, mesh, folder):
+    mesh.envoy = find_envoy(getattr(request, "param", ""))
     with contextlib.ExitStack() as held:
         yield Scene(mesh, folder, held)
 
@@ -222,6 +223,7 @@ def test_calls_outlast_changes_that_do_not_forbid_them(scene, mesh, folder):
     assert not any(envoy.stat("update_rejected") for envoy in scene.envoys)
 
 
+@pytest.mark.parametrize("scene", ["", "1.36.4"], indirect=True)
 def test_open_connections_get_new_settings_and_denies(scene, folder):
     log = folder / "log"
     with Connection(f"http://127.0.0.1:{scene.web.upstreams['api']}", None) as pooled:
@@ -236,8 +238,9 @@ def test_open_connections_get_new_settings_and_denies(scene, folder):
             assert list(scene.channel.stream_stream("/test.Talk/Echo")(iter([b"!"]), timeout=10)) == [b"!"]
             return log.read_text()
 
-        eventually(logged, lambda text: all(start in text for start in wanted), seconds=60)
-        assert not failures and not scene.closed()
+        eventually(logged, lambda text: all(start in text for start in wanted), seconds=90)
+        assert not failures
+        stays(lambda: not scene.closed(), seconds=DRAIN + 2)
     denied = {"Kind": "service-intentions", "Name": "db", "Sources": [{"Name": "web", "Action": "deny"}]}
     assert "also closes the open connections" in scene.write(denied)
     eventually(scene.closed, ["TCP"].__eq__)

@@ -98,7 +98,8 @@ def test_gateways_and_sidecars_send_sampled_requests_to_zipkin_and_then_all(clus
     assert [span for span in zipkin.spans() if "/unmarked" in span["tags"]["http.url"]] == []
 
     write_defaults(mesh, **zipkin.config, envoy_listener_tracing_json=share.replace("5", "100"))
-    eventually(lambda: senders({"x-customer": "ada"}, customer="ada"), lambda names: names == {"edge", "api"})
+    # Envoy 1.36 keeps a pooled connection, with its settings, for 30 s.
+    eventually(lambda: senders({"x-customer": "ada"}, customer="ada"), {"edge", "api"}.__eq__, seconds=70)
 
 
 def test_envoy_reads_each_field_of_a_registration_s_text_as_it_was_written(cluster, mesh):

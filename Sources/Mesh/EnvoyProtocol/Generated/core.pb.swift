@@ -734,6 +734,15 @@ public nonisolated struct EnvoyHttpProtocolOptions: Sendable {
   /// Clears the value of `idleTimeout`. Subsequent reads from it will return its default value.
   public mutating func clearIdleTimeout() {self._idleTimeout = nil}
 
+  public var maxConnectionDuration: SwiftProtobuf.Google_Protobuf_Duration {
+    get {_maxConnectionDuration ?? SwiftProtobuf.Google_Protobuf_Duration()}
+    set {_maxConnectionDuration = newValue}
+  }
+  /// Returns true if `maxConnectionDuration` has been explicitly set.
+  public var hasMaxConnectionDuration: Bool {self._maxConnectionDuration != nil}
+  /// Clears the value of `maxConnectionDuration`. Subsequent reads from it will return its default value.
+  public mutating func clearMaxConnectionDuration() {self._maxConnectionDuration = nil}
+
   public var headersWithUnderscoresAction: EnvoyHttpProtocolOptions.HeadersWithUnderscoresAction = .allow
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -779,6 +788,7 @@ public nonisolated struct EnvoyHttpProtocolOptions: Sendable {
   public init() {}
 
   fileprivate var _idleTimeout: SwiftProtobuf.Google_Protobuf_Duration? = nil
+  fileprivate var _maxConnectionDuration: SwiftProtobuf.Google_Protobuf_Duration? = nil
 }
 
 public nonisolated struct EnvoyHttp1ProtocolOptions: Sendable {
@@ -1889,7 +1899,7 @@ nonisolated extension EnvoyCidrRange: SwiftProtobuf.Message, SwiftProtobuf._Mess
 
 nonisolated extension EnvoyHttpProtocolOptions: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".HttpProtocolOptions"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}idle_timeout\0\u{4}\u{4}headers_with_underscores_action\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}idle_timeout\0\u{4}\u{2}max_connection_duration\0\u{4}\u{2}headers_with_underscores_action\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1898,6 +1908,7 @@ nonisolated extension EnvoyHttpProtocolOptions: SwiftProtobuf.Message, SwiftProt
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._idleTimeout) }()
+      case 3: try { try decoder.decodeSingularMessageField(value: &self._maxConnectionDuration) }()
       case 5: try { try decoder.decodeSingularEnumField(value: &self.headersWithUnderscoresAction) }()
       default: break
       }
@@ -1912,6 +1923,9 @@ nonisolated extension EnvoyHttpProtocolOptions: SwiftProtobuf.Message, SwiftProt
     try { if let v = self._idleTimeout {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
     } }()
+    try { if let v = self._maxConnectionDuration {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
+    } }()
     if self.headersWithUnderscoresAction != .allow {
       try visitor.visitSingularEnumField(value: self.headersWithUnderscoresAction, fieldNumber: 5)
     }
@@ -1920,6 +1934,7 @@ nonisolated extension EnvoyHttpProtocolOptions: SwiftProtobuf.Message, SwiftProt
 
   public static func ==(lhs: EnvoyHttpProtocolOptions, rhs: EnvoyHttpProtocolOptions) -> Bool {
     if lhs._idleTimeout != rhs._idleTimeout {return false}
+    if lhs._maxConnectionDuration != rhs._maxConnectionDuration {return false}
     if lhs.headersWithUnderscoresAction != rhs.headersWithUnderscoresAction {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

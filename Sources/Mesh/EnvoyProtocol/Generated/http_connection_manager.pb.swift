@@ -242,6 +242,11 @@ public nonisolated struct EnvoyHttpConnectionManager: @unchecked Sendable {
     set {_uniqueStorage()._stripTrailingHostDot = newValue}
   }
 
+  public var http1SafeMaxConnectionDuration: Bool {
+    get {_storage._http1SafeMaxConnectionDuration}
+    set {_uniqueStorage()._http1SafeMaxConnectionDuration = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_RouteSpecifier: Equatable, Sendable {
@@ -577,7 +582,7 @@ nonisolated extension EnvoyHttpFilter: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".HttpConnectionManager"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}codec_type\0\u{3}stat_prefix\0\u{1}rds\0\u{4}\u{2}http_filters\0\u{2}\u{2}tracing\0\u{3}http_protocol_options\0\u{3}http2_protocol_options\0\u{4}\u{4}access_log\0\u{3}use_remote_address\0\u{4}\u{2}forward_client_cert_details\0\u{3}set_current_client_cert_details\0\u{4}\u{2}xff_num_trusted_hops\0\u{4}\u{4}upgrade_configs\0\u{3}stream_idle_timeout\0\u{4}\u{5}max_request_headers_kb\0\u{3}normalize_path\0\u{4}\u{2}preserve_external_request_id\0\u{3}merge_slashes\0\u{4}\u{2}common_http_protocol_options\0\u{4}\u{6}request_headers_timeout\0\u{4}\u{4}path_with_escaped_slashes_action\0\u{4}\u{2}strip_trailing_host_dot\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}codec_type\0\u{3}stat_prefix\0\u{1}rds\0\u{4}\u{2}http_filters\0\u{2}\u{2}tracing\0\u{3}http_protocol_options\0\u{3}http2_protocol_options\0\u{4}\u{4}access_log\0\u{3}use_remote_address\0\u{4}\u{2}forward_client_cert_details\0\u{3}set_current_client_cert_details\0\u{4}\u{2}xff_num_trusted_hops\0\u{4}\u{4}upgrade_configs\0\u{3}stream_idle_timeout\0\u{4}\u{5}max_request_headers_kb\0\u{3}normalize_path\0\u{4}\u{2}preserve_external_request_id\0\u{3}merge_slashes\0\u{4}\u{2}common_http_protocol_options\0\u{4}\u{6}request_headers_timeout\0\u{4}\u{4}path_with_escaped_slashes_action\0\u{4}\u{2}strip_trailing_host_dot\0\u{4}\u{b}http1_safe_max_connection_duration\0")
 
   fileprivate class _StorageClass {
     var _codecType: EnvoyHttpConnectionManager.CodecType = .auto
@@ -602,6 +607,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
     var _requestHeadersTimeout: SwiftProtobuf.Google_Protobuf_Duration? = nil
     var _pathWithEscapedSlashesAction: EnvoyHttpConnectionManager.PathWithEscapedSlashesAction = .implementationSpecificDefault
     var _stripTrailingHostDot: Bool = false
+    var _http1SafeMaxConnectionDuration: Bool = false
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -634,6 +640,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
       _requestHeadersTimeout = source._requestHeadersTimeout
       _pathWithEscapedSlashesAction = source._pathWithEscapedSlashesAction
       _stripTrailingHostDot = source._stripTrailingHostDot
+      _http1SafeMaxConnectionDuration = source._http1SafeMaxConnectionDuration
     }
   }
 
@@ -686,6 +693,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
         case 41: try { try decoder.decodeSingularMessageField(value: &_storage._requestHeadersTimeout) }()
         case 45: try { try decoder.decodeSingularEnumField(value: &_storage._pathWithEscapedSlashesAction) }()
         case 47: try { try decoder.decodeSingularBoolField(value: &_storage._stripTrailingHostDot) }()
+        case 58: try { try decoder.decodeSingularBoolField(value: &_storage._http1SafeMaxConnectionDuration) }()
         default: break
         }
       }
@@ -764,6 +772,9 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
       if _storage._stripTrailingHostDot != false {
         try visitor.visitSingularBoolField(value: _storage._stripTrailingHostDot, fieldNumber: 47)
       }
+      if _storage._http1SafeMaxConnectionDuration != false {
+        try visitor.visitSingularBoolField(value: _storage._http1SafeMaxConnectionDuration, fieldNumber: 58)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -795,6 +806,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
         if _storage._requestHeadersTimeout != rhs_storage._requestHeadersTimeout {return false}
         if _storage._pathWithEscapedSlashesAction != rhs_storage._pathWithEscapedSlashesAction {return false}
         if _storage._stripTrailingHostDot != rhs_storage._stripTrailingHostDot {return false}
+        if _storage._http1SafeMaxConnectionDuration != rhs_storage._http1SafeMaxConnectionDuration {return false}
         return true
       }
       if !storagesAreEqual {return false}

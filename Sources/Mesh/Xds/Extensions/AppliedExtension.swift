@@ -136,7 +136,7 @@ extension EnvoyFilterChain {
     }
 
     /// Changes the settings of the last filter, if they have this type.
-    private mutating func changeLast<Content: Message>(_ type: Content.Type, _ change: (inout Content) throws -> Void)
+    mutating func changeLast<Content: Message>(_ type: Content.Type, _ change: (inout Content) throws -> Void)
         throws
     {
         guard let last = self.filters.last, last.typedConfig.isA(type) else { return }

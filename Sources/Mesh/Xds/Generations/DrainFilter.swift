@@ -8,7 +8,7 @@ import SwiftProtobuf
 enum DrainFilter {
     fileprivate static let prefix: String = "drain:"
 
-    /// Envoy 1.36 lacks this function.
+    /// Envoy has this function from 1.37 on.
     fileprivate static let script: String = """
         function envoy_on_request(request)
           local stream = request:streamInfo()
@@ -26,6 +26,27 @@ enum DrainFilter {
         filter.configDiscovery.defaultConfig = try Google_Protobuf_Any(encoding: EnvoyLua())
         filter.configDiscovery.applyDefaultConfigWithoutWarming = true
         return filter
+    }
+}
+
+extension AdsResponse {
+    /// For an Envoy that can't drain on demand. It asks each HTTP client to reconnect after 30 s, in the same gentle way.
+    func withAgeLimit() throws -> AdsResponse {
+        guard self.type == .listener else { return self }
+        var response: AdsResponse = self
+        for (place, message) in self.messages.enumerated() {
+            var listener = try EnvoyListener(serializedBytes: message.resource.value)
+            for chain in listener.filterChains.indices {
+                try listener.filterChains[chain].changeLast(EnvoyHttpConnectionManager.self) { manager in
+                    manager.commonHTTPProtocolOptions.maxConnectionDuration = Google_Protobuf_Duration(seconds: 30)
+                    manager.http1SafeMaxConnectionDuration = true
+                }
+            }
+            // The listener has its earlier chains now.
+            response.resources[place].generations = nil
+            response.resources[place].message.resource = try Google_Protobuf_Any(encoding: listener)
+        }
+        return response
     }
 }
 

@@ -69,7 +69,7 @@ public struct EncodedResource: Sendable {
     public private(set) var plainer: [EncodedResource] = []
     /// The chains of a listener in the form that Envoy gets.
     var generations: ChainGenerations?
-    public let message: EnvoyResource
+    public internal(set) var message: EnvoyResource
 
     public init(_ name: String, _ content: some Message, clusters: [String] = []) throws {
         self.init(name, any: try Google_Protobuf_Any(encoding: content), clusters: clusters)

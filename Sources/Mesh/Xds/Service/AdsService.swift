@@ -151,14 +151,16 @@ final class AdsService: Sendable {
     private func handle(_ input: AdsSession.Input, _ stream: AdsStream) async throws {
         for directive in try stream.step(input) {
             switch directive {
-            case .send(let response): try await stream.call.send(stream.variant.bytes(response))
+            case .send(let response): try await stream.call.send(stream.variant.bytes(response, for: stream.proxy))
             case .refused(let type, let names, let reason, let keepsOld):
                 // The resources of a larger response are sent again one at a time. Then the log names the bad one.
                 self.logger.log(
                     level: names.count > 1 ? .debug : .warning,
-                    keepsOld
-                        ? "a proxy refused a new configuration and keeps the old one"
-                        : "a proxy refused a new configuration and lacks this part: calls that need it fail",
+                    type == .filter
+                        ? "a proxy refused a filter: it is skipped, or denies calls if it restricts access"
+                        : keepsOld
+                            ? "a proxy refused a new configuration and keeps the old one"
+                            : "a proxy refused a new configuration and lacks this part: calls that need it fail",
                     metadata: [
                         "proxy": "\(stream.proxy?.id ?? "")", "type": "\(type.name)",
                         "names": "\(names.prefix(5).joined(separator: ", "))", "reason": "\(reason)",

@@ -15,6 +15,8 @@ struct ProxyNode: Sendable, Equatable {
     var id: String
     /// Envoy's version, such as `1.40.0`. "" if the proxy does not report it.
     var version = ""
+    /// True if the `DrainFilter` has no effect on it, but it can limit the age of connections without losing a request.
+    var needsAgeLimit: Bool = false
 
     init(id: String) { self.id = id }
 
@@ -22,6 +24,7 @@ struct ProxyNode: Sendable, Equatable {
         self.id = String(node.id.prefix(512))
         if case .userAgentBuildVersion(let build) = node.userAgentVersionType {
             self.version = "\(build.version.majorNumber).\(build.version.minorNumber).\(build.version.patch)"
+            self.needsAgeLimit = build.version.majorNumber == 1 && (32...36).contains(build.version.minorNumber)
         }
     }
 }
@@ -47,8 +50,9 @@ extension AdsSession.Variant {
         }
     }
 
-    func bytes(_ response: AdsResponse) throws(XdsError) -> [UInt8] {
+    func bytes(_ response: AdsResponse, for proxy: ProxyNode?) throws(XdsError) -> [UInt8] {
         do {
+            let response: AdsResponse = proxy?.needsAgeLimit == true ? try response.withAgeLimit() : response
             switch self {
             case .incremental: return try response.delta.serializedBytes()
             case .whole: return try response.whole.serializedBytes()
