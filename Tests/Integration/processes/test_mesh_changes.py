@@ -215,10 +215,14 @@ def test_calls_outlast_changes_that_do_not_forbid_them(scene, mesh, folder):
     scene.web.node.put("/v1/connect/ca/configuration", {"Provider": "consul", "Config": {"PrivateKey": key}})
     for envoy, count in zip(scene.envoys, leaves, strict=True):
         eventually(lambda envoy=envoy, count=count: envoy.stat("sds.connect-leaf.update_success") > count, seconds=60)
-    for node in (mesh.cluster.agent(1), mesh.cluster.agent(2)):
+    agents = [mesh.cluster.agent(1), mesh.cluster.agent(2)]
+    stays(lambda: not scene.closed(), seconds=DRAIN)
+    for node in agents:
         node.kill()
+    mesh.write(everywhere(AccessLogs={"Enabled": True, "TextFormat": "while they were down"}))
+    for node in agents:
         node.start()
-    scene.settle()
+    eventually(lambda: all("while they were down" in envoy.config() for envoy in scene.envoys))
     stays(lambda: not scene.closed(), seconds=DRAIN)
     assert not any(envoy.stat("update_rejected") for envoy in scene.envoys)
 

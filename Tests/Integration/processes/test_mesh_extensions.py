@@ -188,6 +188,8 @@ def test_a_grpc_server_decides_and_gets_access_logs(mesh, grpc_server, protocol)
     ("extension", "protocol", "reason"),
     [
         (lua("this is no Lua"), "http", "script load error"),
+        (lua("end while true do"), "http", "takes too long to load"),
+        (lua("end do envoy_on_request = nil"), "http", "neither envoy_on_request"),
         (wasm("/missing/filter.wasm", "tcp"), "tcp", "filter.wasm"),
         (override("cluster", "/connect_timeout/seconds", 0), "tcp", "ConnectTimeout"),
     ],

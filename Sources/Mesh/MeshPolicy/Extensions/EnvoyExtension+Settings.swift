@@ -55,10 +55,16 @@ extension EnvoyExtension {
     /// Envoy passes a request on when its script fails. So a required script is wrapped. Its lines keep their numbers.
     private var script: String {
         let written: String = self.arguments["Script"]?.text ?? ""
-        guard self.isRequired else { return written }
-        return """
-            (function(...) \(written)
+        // Envoy takes no intentions while it loads a script. Hooks don't interrupt compiled code.
+        let loading: String = """
+            jit.off() debug.sethook(function() error("the script takes too long to load") end, "", 2e7); (function(...) \(written)
             end)()
+            debug.sethook() jit.on()
+            assert(envoy_on_request or envoy_on_response, "the script has neither envoy_on_request nor envoy_on_response")
+            """
+        guard self.isRequired else { return loading }
+        return """
+            \(loading)
             local function guarded(inner, refuse)
               return inner and function(handle)
                 local ok, problem = pcall(inner, handle)

@@ -50,6 +50,8 @@ public struct CachedViews: Codable, Sendable {
     var gates: [String: [String: ConnectionGate]]?
     /// Nil if an older version has saved the state.
     var queries: [QueryCall: QueryResult]?
+    /// By proxy. Nil if an older version has saved the state.
+    private(set) var chains: [String: HeldChains]?
     /// The topics that were too large.
     private(set) var omitted: [String]?
 
@@ -77,6 +79,18 @@ public struct CachedViews: Codable, Sendable {
             return
         }
         self.views.append(View(kind: topic.kind, key: Data(topic.key), rows: Data(rows)))
+    }
+
+    /// Keeps 2 MiB of chains, which is about 2,000 of them.
+    mutating func keep(_ all: [String: HeldChains]) {
+        var room: Int = Self.bytesMax / 2
+        self.chains = [:]
+        for (id, held) in all.sorted(by: { $0.key < $1.key }) {
+            let size: Int = held.values.flatMap { $0.current + $0.earlier }.reduce(0) { $0 + $1.bytes.count }
+            guard size <= room else { continue }
+            room -= size
+            self.chains?[id] = held
+        }
     }
 
     /// Copies the topic's encoded rows from another value.

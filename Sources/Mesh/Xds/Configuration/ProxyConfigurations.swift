@@ -77,6 +77,7 @@ actor ProxyConfigurations {
         let caller: Caller = try await self.world.authorizer(stream.token, registration.service, stream.call.client)
         let grant: Grant? = await self.run(self.core.grantCheck(for: registration), stream, of: registration)
         let directives: [ProxyDirective] = try self.core.open(stream.id, at: id, as: registration, caller, grant)
+        stream.resume(self.core.chains[id] ?? [:])
         self.streams[stream.id] = stream
         self.obey(directives)
         // The gateway's entry may have changed meanwhile.
@@ -87,6 +88,8 @@ actor ProxyConfigurations {
         self.streams[stream.id] = nil
         self.obey(self.core.close(stream.id, at: id))
     }
+
+    func remember(_ chains: HeldChains, of id: String) { self.obey(self.core.remember(chains, of: id)) }
 
     func status() -> [String: [ProxyStream.Problem]] { self.core.status }
 

@@ -18,12 +18,14 @@ extension ProxyCore {
     public mutating func restore(_ views: CachedViews) {
         (self.saved, self.gates.all, self.secrets.tokenKeys) = (views, views.gates ?? [:], views.tokenKeys)
         self.secrets.unclaimedKeys = Set(self.secrets.tokenKeys.keys)
+        self.chains = views.chains ?? [:]
     }
 
     /// The catalog alone counts from the next state of each topic on.
     public mutating func endSettling() {
         self.isSettling = false
         for id in self.gates.all.keys where !self.isRegistered(id) { self.gates.forget(id) }
+        self.chains = self.chains.filter { self.isRegistered($0.key) }
     }
 
     /// The ids of the services with a critical check. The catalog need not show them as healthy. Nil stands for all.
@@ -47,6 +49,12 @@ extension ProxyCore {
 
     // MARK: - Saving
 
+    mutating func remember(_ chains: HeldChains, of id: String) -> [ProxyDirective] {
+        guard self.isRegistered(id), self.chains[id] != chains else { return [] }
+        self.chains[id] = chains
+        return [.save]
+    }
+
     /// Adds one of the `catalogNames` to the state that will be saved.
     /// - Parameter registry: nil if no server has sent the topic.
     public func keep(_ registry: Registry?, of name: String, in views: inout CachedViews) {
@@ -63,6 +71,7 @@ extension ProxyCore {
             self.isSettling || !self.secrets.unclaimedKeys.contains($0.key)
         }
         views.gates = self.gates.all.filter { self.isSettling || self.isRegistered($0.key) }
+        views.keep(self.chains)
         // Proxies may not have connected again yet.
         views.queries = self.queryResults.merging(self.isSettling ? self.saved.queries ?? [:] : [:]) { new, _ in new }
         views.overview = self.catalog.overview ?? (self.isSettling ? self.saved.overview : nil)

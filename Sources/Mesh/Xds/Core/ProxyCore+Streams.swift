@@ -35,6 +35,7 @@ extension ProxyCore {
         for id in self.registrations.update(state) {
             guard let row = self.registrations[id] else {
                 self.gates.forget(id)
+                self.chains[id] = nil
                 self.remove(id, because: .deregistered(id))
                 continue
             }

@@ -24,6 +24,8 @@ public struct ProxyCore: Sendable {
     var secrets = Secrets()
     var queryResults: [QueryCall: QueryResult] = [:]
     var gates: GateHistory
+    /// By proxy.
+    var chains: [String: HeldChains] = [:]
     var problems = Problems()
     /// The saved state, from before the start or from the last save.
     var saved = CachedViews()

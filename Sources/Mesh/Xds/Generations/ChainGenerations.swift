@@ -7,8 +7,8 @@ import SwiftProtobuf
 /// Envoy closes the connections of a chain that changes or goes, after its drain time. That time is short, because a deny must end
 /// connections. So a chain never changes: it is named after its content, and a matcher leads new connections to the newest one. An
 /// earlier one stays in the listener, unless its successor demands something that it did not.
-struct ChainGenerations: Sendable {
-    struct Chain: Sendable {
+struct ChainGenerations: Sendable, Equatable, Codable {
+    struct Chain: Sendable, Equatable, Codable {
         var name: String
         /// Which connections the chain gets, and which service they reach. Its successors have the same.
         var purpose: String
@@ -20,8 +20,10 @@ struct ChainGenerations: Sendable {
         var bytes: Data
     }
 
-    /// The listener without its chains. If that changes, Envoy closes all connections.
-    var frame: EnvoyListener
+    /// The hash of the listener without its chains. If that changes, Envoy closes all connections.
+    var frame: String
+    /// The listener's version.
+    var version: String = ""
     var current: [Chain] = []
     /// The newest first.
     var earlier: [Chain] = []
@@ -42,6 +44,21 @@ struct ChainGenerations: Sendable {
     }
 }
 
+/// What one Envoy has, by listener. It outlives the stream and this process, as connections do.
+typealias HeldChains = [String: ChainGenerations]
+
+extension AdsSession {
+    var heldChains: HeldChains {
+        self[.listener].held.keys.reduce(into: [:]) { $0[$1] = self.heldChains(of: $1) }
+    }
+
+    func heldChains(of listener: String) -> ChainGenerations? {
+        guard let held = self[.listener].held[listener] else { return nil }
+        let last: ChainGenerations? = self.chainsOfLastStream[listener]
+        return held.acceptance == 0 && last?.version == held.version ? last : held.resource?.generations
+    }
+}
+
 extension ResourceSet {
     /// The form that Envoy gets.
     public func withGenerations() throws -> ResourceSet {
@@ -54,8 +71,8 @@ extension ResourceSet {
 extension EncodedResource {
     /// The listener with the chains that stay from the one that an Envoy has. The version is the same, so that a restarted agent
     /// recognizes it.
-    public func keepingChains(of held: EncodedResource?) -> EncodedResource {
-        guard let last = held?.generations else { return self }
+    func keepingChains(of last: ChainGenerations?) -> EncodedResource {
+        guard let last else { return self }
         var resource: EncodedResource = self
         resource.generations?.keep(from: last)
         return resource
@@ -63,9 +80,10 @@ extension EncodedResource {
 
     func withGenerations() throws -> EncodedResource {
         var listener = try EnvoyListener(serializedBytes: self.message.resource.value)
-        var generations = ChainGenerations(frame: listener)
-        generations.frame.filterChains = []
-        generations.frame.clearFilterChainMatcher()
+        var frame: EnvoyListener = listener
+        frame.filterChains = []
+        frame.clearFilterChainMatcher()
+        var generations = ChainGenerations(frame: try frame.shortHash)
         let written: [EnvoyFilterChain] = listener.filterChains
         // A connection may belong to another chain once there are other trusted proxies.
         let sources: String = try written.filter { !$0.filterChainMatch.directSourcePrefixRanges.isEmpty }
@@ -78,6 +96,7 @@ extension EncodedResource {
             listener.filterChainMatcher = try EnvoyMatcher(selecting: named.map { ($0.filterChainMatch, $1) })
         }
         var resource = try EncodedResource(self.name, listener, clusters: self.clusters)
+        generations.version = resource.version
         resource.generations = generations
         for form in self.plainer { resource.addPlainer(try form.withGenerations()) }
         return resource

@@ -53,7 +53,7 @@ extension AdsResponse {
 extension AdsSession {
     /// Adds the filters whose settings depend on the listeners that this client has.
     func addFiltersOfEarlierChains(to target: inout ResourceSet) {
-        let held: [ChainGenerations] = self[.listener].held.values.compactMap { $0.resource?.generations }
+        let held: [ChainGenerations] = self[.listener].held.keys.compactMap { self.heldChains(of: $0) }
         let sent: [ChainGenerations] = self[.listener].underway?.resources.values.compactMap(\.generations) ?? []
         for name in self[.filter].names where target[.filter][name] == nil {
             // Only messages with required fields fail to encode.

@@ -167,7 +167,10 @@ final class AdsService: Sendable {
                     ])
             }
         }
-        if stream.claimProgress(), let id = stream.proxy?.id { await self.aboutToListen(id) }
+        if stream.claimProgress(), let id = stream.proxy?.id {
+            await self.aboutToListen(id)
+            await self.configurations.remember(stream.heldChains, of: id)
+        }
         if stream.claimRetry() {
             _ = stream.call.eventLoop.scheduleTask(in: Self.retryTime) { stream.mailbox.retry() }
         }

@@ -16,6 +16,8 @@ final class AdsStream: Sendable {
         var session: AdsSession
         var proxy: ProxyNode?
         var lastAnswer: UInt64?
+        /// The response with filters that is in flight.
+        var filters: (nonce: String, since: ContinuousClock.Instant)?
         var isRetryPlanned = false
         var claimedProgress: Int = 0
     }
@@ -38,11 +40,20 @@ final class AdsStream: Sendable {
         set { self.state.withLock { $0.proxy = newValue } }
     }
 
+    var heldChains: HeldChains { self.state.withLock { $0.session.heldChains } }
+
+    /// Call this before the first `step`.
+    func resume(_ chains: HeldChains) { self.state.withLock { $0.session.chainsOfLastStream = chains } }
+
     func step(_ input: AdsSession.Input) throws(XdsError) -> [AdsSession.Directive] {
         let now = SystemClock.wallTime()
         let result = self.state.withLock { state -> Result<[AdsSession.Directive], XdsError> in
             if case .request(let request) = input, !request.nonce.isEmpty { state.lastAnswer = now }
             if case .retry = input { state.isRetryPlanned = false }
+            defer {
+                let nonce: String? = state.session[.filter].underway?.nonce
+                if nonce != state.filters?.nonce { state.filters = nonce.map { ($0, .now) } }
+            }
             do throws(XdsError) { return .success(try state.session.step(input)) } catch { return .failure(error) }
         }
         return try result.get()
@@ -73,10 +84,16 @@ final class AdsStream: Sendable {
         let since = self.since
         return self.state.withLock { state in
             guard let proxy = state.proxy else { return nil }
-            return ProxyStream(
+            var status = ProxyStream(
                 proxyID: proxy.id, envoyVersion: proxy.version, isIncremental: state.session.variant == .incremental,
                 since: since, lastAnswer: state.lastAnswer, unreachable: state.session.emptyLists,
                 resources: ResourceType.allCases.filter { state.session[$0].isOpen }.map { state.session.status($0) })
+            if let filters = state.filters, .now - filters.since > .seconds(20) {
+                let text: String =
+                    "Envoy has not responded for 20 s, so new intentions don't apply. Check its extensions, and restart it"
+                status.problems = [ProxyStream.Problem(service: "", text: text)]
+            }
+            return status
         }
     }
 }

@@ -122,7 +122,7 @@ public final class Xds: Sendable {
     public func status() async -> [ProxyStream] {
         let problems = await self.configurations.status()
         var streams = self.service.streams.compactMap(\.status)
-        for position in streams.indices { streams[position].problems = problems[streams[position].proxyID] ?? [] }
+        for position in streams.indices { streams[position].problems += problems[streams[position].proxyID] ?? [] }
         return (streams + self.service.refused).sorted { ($0.proxyID, $0.since) < ($1.proxyID, $1.since) }
     }
 

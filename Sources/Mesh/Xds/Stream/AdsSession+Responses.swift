@@ -21,7 +21,7 @@ extension AdsSession {
         let suspects = self[kind].suspects
         let good = changed.filter { !suspects.contains($0.name) && (kind != .filter || $0.plainer.isEmpty) }
         changed = good.isEmpty ? Array(changed.prefix(1)) : good
-        if kind == .listener { changed = changed.map { $0.keepingChains(of: self[kind].held[$0.name]?.resource) } }
+        if kind == .listener { changed = changed.map { $0.keepingChains(of: self.heldChains(of: $0.name)) } }
 
         self.lastNonce += 1
         let nonce = String(self.lastNonce, radix: 16)

@@ -42,6 +42,7 @@ public struct AdsSession: Sendable {
     var lastNonce: UInt64 = 0
     /// Clusters that were sent before the client requested their endpoints.
     var withoutEndpoints: Set<String> = []
+    var chainsOfLastStream: HeldChains = [:]
 
     /// The maximum number of names that a client may request on one stream.
     public static let namesMax = 65_536
