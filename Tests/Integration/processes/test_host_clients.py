@@ -275,8 +275,11 @@ def test_a_caller_holds_a_bounded_amount_of_unread_answers_on_all_its_connection
     with contextlib.closing(Frames(server, shop)) as frames:
         # Heads arrive without a window, and bodies don't.
         frames.state.update_settings({h2.settings.SettingCodes.INITIAL_WINDOW_SIZE: 0})
-        streams = [frames.send(path) for _ in range(24)]
-        frames.settle(lambda: all(stream in frames.answers for stream in streams))
+        streams = []
+        # On a slow machine, the last of 24 would wait too long for CPU time, and get 429 for that.
+        for _ in range(4):
+            streams.extend(frames.send(path) for _ in range(6))
+            frames.settle(lambda: all(stream in frames.answers for stream in streams))
         assert sorted(frames.answers[stream][0][b":status"] for stream in streams) == [b"200"] * 20 + [b"429"] * 4
         assert server.ask(path, token=shop).status == 429
         for stream in streams:
