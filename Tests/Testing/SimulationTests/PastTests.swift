@@ -22,6 +22,11 @@ import Testing
         #expect(Simulation.run(seed: seed, level: 4).outcome == .pass)
     }
 
+    /// A disk goes back to before the leader's shut-out was undone. The only other voter that it knows was replaced since.
+    @Test func theSuccessorOfAVoterVouchesForARevokedLeader() {
+        #expect(Simulation.run(seed: 98_000_908, level: 4).outcome == .pass)
+    }
+
     /// The cluster shrinks to one voter, whose disk then goes back.
     @Test func aSingleServerLeadsNoTermTwice() {
         #expect(["pass", "vacuous"].contains(Simulation.run(seed: 97_000_004, level: 4).outcome.name))

@@ -63,9 +63,7 @@ struct ConflictHealer<Ports: MemberPorts>: RepeatedJob {
     /// the voters keep following that leader. The leader's log then shows which.
     private mutating func lookForRevokedLeader() async {
         let configuration: Configuration = self.server.currentConfiguration
-        let voters: [Survivor] = await self.server.surveyOthers().servers.filter {
-            configuration.isVoter(NodeID($0.id))
-        }
+        let voters: [Survivor] = await self.surveyVoters(of: configuration)
         let found: NodeID? = voters.first { voter in
             let following: Int = voters.count { $0.leader == voter.leader }
             // The leader may run on the machine of a voter. With it, the others need a majority.
@@ -77,6 +75,21 @@ struct ConflictHealer<Ports: MemberPorts>: RepeatedJob {
             return self.server.hasRevoked(NodeID(voter.leader)) && 2 * following >= needed
         }.map { NodeID($0.leader) }
         self.pardon(exchange(&self.sighted, with: found) == found ? found : nil)
+    }
+
+    /// A voter may have been replaced since `configuration`. Its successor then answers for it, under the same name and address.
+    private func surveyVoters(of configuration: Configuration) async -> [Survivor] {
+        let servers: [Survivor] = await self.server.surveyOthers().servers
+        let voters: [Survivor] = servers.filter { configuration.isVoter(NodeID($0.id)) }
+        let twins: [Survivor] = servers.filter { other in
+            let id = NodeID(other.id)
+            if configuration.isVoter(id) || self.server.hasRevoked(id) { return false }
+            return configuration.voters.contains { $0.name == other.name && $0.address == other.place }
+        }
+        if twins.isEmpty { return voters }
+        // An image of the voter's predecessor has an older configuration.
+        let own: UInt64 = await self.server.statusHere().configurationIndex
+        return voters + twins.filter { own > 0 && ($0.configurationIndex ?? 0) > own }
     }
 
     private mutating func pardon(_ leader: NodeID?) {
