@@ -134,6 +134,8 @@ public enum TraceEvent: Sendable, Equatable {
     case configurationAppended(Configuration, at: LogIndex)
     case configurationCommitted(Configuration, at: LogIndex)
     case configurationRolledBack(Configuration, at: LogIndex)
+    /// The leader has stepped down, because it has no contact with a quorum.
+    case lostQuorum(term: Term)
     case steppedDown(term: Term, reason: String)
     case quarantineLifted(at: LogIndex)
     /// A follower lacks entries that it has acknowledged to this leader, and is not in quarantine.

@@ -81,7 +81,7 @@ extension RaftNode {
         guard case .leader(let leader) = self.state else { return }
         if !self.hasQuorumContact(leader, at: now) {
             let term = self.term
-            self.trace(.steppedDown(term: term, reason: "no contact with a quorum"))
+            self.trace(.lostQuorum(term: term))
             self.becomeFollower(term: term, leader: nil, at: now)
             return
         }

@@ -115,6 +115,7 @@ enum Rendering {
         case .configurationCommitted(_, let index): "configuration at \(index) committed"
         case .configurationRolledBack(let configuration, let index):
             "configuration back to \(Self.text(configuration)) at \(index)"
+        case .lostQuorum: "stepped down: no contact with a quorum"
         case .steppedDown(_, let reason): "stepped down: \(reason)"
         case .quarantineLifted(let index): "quarantine lifted at \(index)"
         case .entriesLost(let peer, let index): "\(peer.rawValue) has lost entries up to \(index)"

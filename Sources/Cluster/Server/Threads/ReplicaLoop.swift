@@ -258,6 +258,10 @@ final class ReplicaLoop: Sendable {
         case .becameLeader(let term):
             self.victories.wrappingAdd(1, ordering: .relaxed)
             self.logger.notice("became the leader", metadata: ["term": "\(term)"])
+        case .lostQuorum(let term):
+            self.logger.warning(
+                "stepped down as the leader, because a quorum of the servers no longer responds",
+                metadata: ["term": "\(term)"])
         case .steppedDown(let term, let reason):
             self.logger.notice("stepped down as the leader", metadata: ["term": "\(term)", "reason": "\(reason)"])
         case .leaderChanged(let leader, let term):

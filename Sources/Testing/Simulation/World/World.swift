@@ -165,7 +165,8 @@ final class World {
         case .becamePreCandidate(let term): self.record(.role, slot: slot, term.rawValue, note: "pre-candidate")
         case .becameFollower(let term, let leader):
             self.record(.role, slot: slot, term.rawValue, leader?.rawValue ?? 0, note: "follower")
-        case .steppedDown(let term, _): self.record(.role, slot: slot, term.rawValue, note: "stepped down")
+        case .steppedDown(let term, _), .lostQuorum(let term):
+            self.record(.role, slot: slot, term.rawValue, note: "stepped down")
         case .configurationAppended(let configuration, let index):
             self.record(
                 .configuration, slot: slot, index.rawValue, UInt64(configuration.voters.count), note: "appended")
