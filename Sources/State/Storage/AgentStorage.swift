@@ -13,6 +13,8 @@ public final class AgentStorage {
     public let hasLostLog: Bool
 
     public static let format = 1
+    /// Twice the size at which SQLite makes a checkpoint. It ends with a whole frame, or the log would look cut short.
+    private static let walBytesMax: Int = WALCheck.headerBytes + 2000 * (WALCheck.frameHeaderBytes + 4096)
 
     /// - Throws: `.locked` when another agent uses the directory; `.newerFormat`; `.corrupt` when the file is damaged.
     ///   A damaged file may be deleted, because clients register their services again.
@@ -46,6 +48,7 @@ public final class AgentStorage {
             try file.pragma("journal_mode", "wal")
             try file.pragma("synchronous", "FULL", expecting: "2")
             try file.pragma("trusted_schema", "OFF", expecting: "0")
+            try file.pragma("journal_size_limit", "\(Self.walBytesMax)")
             if let verdict = try file.text("PRAGMA quick_check(1)"), verdict != "ok" {
                 throw StorageError.corrupt(verdict)
             }

@@ -1,3 +1,4 @@
+import CSQLite
 import Registry
 import Units
 
@@ -132,6 +133,8 @@ public final class JournalStorage {
     public func trim(
         mostRows: Int64, rowsBeforeTime time: UInt64, valuesBefore valueID: UInt64, valuesBeforeTime valueTime: UInt64
     ) throws(StorageError) -> String? {
+        // Trimming fills the page cache with rows that no write needs.
+        defer { sqlite3_db_release_memory(self.file.connection) }
         try self.together {
             let removal = try self.file.prepare("DELETE FROM journal WHERE wall_time_ns<?1")
             removal.bind(1, time)

@@ -12,6 +12,8 @@ extension LogStorage {
         let end = min(through, self.position.last)
         let cut = min(end, self.position.first.previous.advanced(by: rows))
         guard cut >= self.position.first, let link = try self.link(at: cut) else { return false }
+        // The log is at its longest now.
+        if self.sparseSince != nil, self.pagesInUseIfSparse() == nil { self.sparseSince = nil }
         var position = self.position
         position.first = cut.next
         position.termBefore = link.term
@@ -48,9 +50,46 @@ extension LogStorage {
             let free: Int64? = try self.file.integer("PRAGMA freelist_count")
             return (all ?? 0, free ?? 0)
         }
-        let pages = Int64(self.settings.shrinkBytes.rawValue / 4096)
-        guard free >= pages, all - free <= pages / 16 else { return false }
+        guard free >= self.shrinkPages, all - free <= self.shrinkPages / 16 else { return false }
         return try self.erase(through: .zero)
+    }
+
+    /// Gives back the room of a peak, once three quarters of the file have been free for a while. Steady writes use their
+    /// room again, so their file keeps its size. Call it now and then, after `scrub` has found no damage.
+    /// - Returns: true if the file was written anew.
+    /// - Throws: after `.diskFull` and `.corrupt`, the log remains usable, and the wait begins again.
+    public func shrinkAfterPeak(at now: Instant) throws(StorageError) -> Bool {
+        try self.ensureUsable()
+        guard self.quarantinedUntil == nil, let used = self.pagesInUseIfSparse() else {
+            self.sparseSince = nil
+            return false
+        }
+        let since: Instant = self.sparseSince ?? now
+        self.sparseSince = since
+        guard now.since(since) >= .seconds(self.shrinkDelaySeconds), used <= self.shrinkPages / 16 else { return false }
+        self.sparseSince = nil
+        do throws(SQLiteFailure) {
+            try self.file.execute("VACUUM")
+        } catch {
+            if error.isDamage { throw .corrupt("shrinking raft.db: \(error.text)") }
+            // The unfinished copy must not keep the last room on the disk.
+            if error.isFull { try self.checkpoint() }
+            throw self.fail(error, "shrinking raft.db")
+        }
+        self.shrinkDelaySeconds = min(2 * self.shrinkDelaySeconds, 86_400)
+        try self.checkpoint()
+        return true
+    }
+
+    private var shrinkPages: Int64 { Int64(self.settings.shrinkBytes.rawValue / 4096) }
+
+    /// Nil also if the file's header can't be read. `scrub` reports that.
+    private func pagesInUseIfSparse() -> Int64? {
+        guard let all = try? self.file.integer("PRAGMA page_count"),
+            let free = try? self.file.integer("PRAGMA freelist_count")
+        else { return nil }
+        guard free >= self.shrinkPages / 64, free * 4 >= all * 3 else { return nil }
+        return all - free
     }
 
     /// Call it after a snapshot from the leader was installed and is durable. If the log contains the snapshot's last

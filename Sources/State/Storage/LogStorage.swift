@@ -40,6 +40,10 @@ public final class LogStorage {
     public internal(set) var bootstrapPromise: BootstrapPromise?
     /// The last entry that `scrub` has checked.
     var scrubbed = LogIndex.zero
+    /// Since when three quarters of the file have been free without a break.
+    var sparseSince: Instant?
+    /// How long that must last. It doubles with each shrinking, so slow but steady writes soon keep their room, too.
+    var shrinkDelaySeconds: UInt64 = 600
     /// Why this object has become unusable; nil while it works.
     private(set) var broken: String?
 

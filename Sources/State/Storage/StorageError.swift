@@ -9,7 +9,7 @@ public enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A write, sync or read of the log failed, or a page is damaged, so the content of the disk is unknown. The
     /// process must end. This object rejects all further calls, and the next start reads the files again.
     case fatal(String)
-    /// The data differs from what was written (in snapshots and in the agent's own files).
+    /// The data differs from what was written (in snapshots, in the agent's own files, and while the log shrinks).
     case corrupt(String)
     /// The call is not allowed or its arguments are invalid.
     case invalid(String)

@@ -19,7 +19,8 @@ public struct StorageSettings: Sendable, Equatable {
     public var tailBytes: ByteCount = .mebibytes(16)
     /// The largest number of rows that one call of `compact` deletes in its transaction.
     public var compactionRowsMax: Int = 1024
-    /// The file shrinks when this much of it is free, and at most a sixteenth as much is in use.
+    /// The file shrinks at once when this much of it is free, and after a delay from a 64th of it. In both cases, at most a
+    /// sixteenth as much may be in use.
     public var shrinkBytes: ByteCount = .mebibytes(128)
 
     public init() {}

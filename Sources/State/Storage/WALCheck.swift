@@ -20,7 +20,7 @@ struct WALCheck {
         case damaged(String)
     }
 
-    private static let headerBytes = 32
+    static let headerBytes = 32
     static let frameHeaderBytes = 24
     private static let magic: UInt32 = 0x377F_0682
     private static let framesPerRead = 128
