@@ -44,6 +44,9 @@ public func runAgent(
         while getpid() == 1, (try? await Task.sleep(for: .milliseconds(250))) != nil { Orphans.collect() }
     }
     defer { reaping.cancel() }
+    let isServer: Bool = configuration.server
+    let releasing: Task<Void, Never> = Task { await HeapPages.releaseAfterPeaks(isServer: isServer) }
+    defer { releasing.cancel() }
     let pidFile = Mutex<PIDFile?>(nil)
     defer { pidFile.withLock({ $0 })?.remove() }
     func start(_ configuration: AgentConfiguration, after former: RunningAgent? = nil) async throws -> RunningAgent {

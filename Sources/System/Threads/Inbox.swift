@@ -3,7 +3,7 @@ import Units
 
 /// A bounded queue into one thread. Many threads post, and one takes everything at once, with one wake-up per batch.
 /// Each write passes through it, so the frequent calls are inlinable: other modules specialize them for their items.
-/// Unchecked: `items`, `closed` and `sleeping` are accessed only while the mutex is held.
+/// Unchecked: the variables are accessed only while the mutex is held.
 public final class Inbox<Item: Sendable>: @unchecked Sendable {
     @usableFromInline let mutex: UnsafeMutablePointer<pthread_mutex_t>
     @usableFromInline let condition: UnsafeMutablePointer<pthread_cond_t>
@@ -11,6 +11,8 @@ public final class Inbox<Item: Sendable>: @unchecked Sendable {
     @usableFromInline var closed = false
     @usableFromInline var sleeping = false
     @usableFromInline let limit: Int
+    /// The second of the monotonic clock from which the taker's `ThreadCache` is to be flushed.
+    @usableFromInline var flushDue: Int?
 
     public init(limit: Int) {
         self.limit = limit
@@ -66,18 +68,7 @@ public final class Inbox<Item: Sendable>: @unchecked Sendable {
     @inlinable
     public func take(timeout: Nanoseconds) -> [Item]? {
         pthread_mutex_lock(self.mutex)
-        if self.items.isEmpty, !self.closed, timeout > .zero {
-            var until = timespec()
-            clock_gettime(CLOCK_MONOTONIC, &until)
-            let nanoseconds = UInt64(until.tv_nsec) + timeout.rawValue
-            until.tv_sec += Int(nanoseconds / 1_000_000_000)
-            until.tv_nsec = Int(nanoseconds % 1_000_000_000)
-            self.sleeping = true
-            while self.items.isEmpty, !self.closed, self.sleeping {
-                if pthread_cond_timedwait(self.condition, self.mutex, &until) == ETIMEDOUT { break }
-            }
-            self.sleeping = false
-        }
+        if self.items.isEmpty, !self.closed, timeout > .zero { self.sleep(for: timeout) }
         let taken = self.items
         self.items = []
         // The next batch is probably as long. Growing step by step would move its items several times.
@@ -85,6 +76,37 @@ public final class Inbox<Item: Sendable>: @unchecked Sendable {
         let ended = taken.isEmpty && self.closed
         pthread_mutex_unlock(self.mutex)
         return ended ? nil : taken
+    }
+
+    /// Call it with the mutex held. It flushes the thread's cache at most twice a minute, and only once in a long sleep.
+    @inlinable
+    func sleep(for timeout: Nanoseconds) {
+        var until = timespec()
+        clock_gettime(CLOCK_MONOTONIC, &until)
+        let flushDue: Int = self.flushDue ?? until.tv_sec + 30
+        self.flushDue = flushDue
+        let nanoseconds = UInt64(until.tv_nsec) + timeout.rawValue
+        until.tv_sec += Int(nanoseconds / 1_000_000_000)
+        until.tv_nsec = Int(nanoseconds % 1_000_000_000)
+        self.sleeping = true
+        if flushDue <= until.tv_sec, self.timesOut(at: timespec(tv_sec: flushDue, tv_nsec: 0)) {
+            self.flushDue = nil
+            pthread_mutex_unlock(self.mutex)
+            ThreadCache.flushOwn()
+            pthread_mutex_lock(self.mutex)
+        }
+        _ = self.timesOut(at: until)
+        self.sleeping = false
+    }
+
+    /// Waits. False if the thread is woken before the deadline.
+    @inlinable
+    func timesOut(at deadline: timespec) -> Bool {
+        var deadline: timespec = deadline
+        while self.items.isEmpty, !self.closed, self.sleeping {
+            if pthread_cond_timedwait(self.condition, self.mutex, &deadline) == ETIMEDOUT { return true }
+        }
+        return false
     }
 
     public var isClosed: Bool {

@@ -1,3 +1,4 @@
+import Allocator
 import Files
 import Glibc
 import LocalAgent
@@ -32,6 +33,7 @@ public enum ProcessMetrics {
             gauge("consul.runtime.sys_bytes", memory[1])
             gauge("consul.runtime.alloc_bytes", memory[1] - memory[2])
         }
+        gauge("serai.process.heap_bytes", Double(allocator_allocated_bytes()))
         gauge("process.start_time_seconds", self.startTime)
         return metrics
     }
