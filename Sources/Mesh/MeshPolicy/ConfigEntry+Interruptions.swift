@@ -5,6 +5,9 @@ import Units
 // connections that would still be allowed. A test over all fields holds this list equal to what proxies get.
 
 extension ConfigEntry {
+    public static let revocationWarning: String =
+        "if the protocol is tcp, this change also closes the open connections of allowed callers"
+
     /// A sentence for each field whose change closes such connections. Nil stands for an entry that does not exist.
     public static func interruptions(from old: ConfigEntry?, to new: ConfigEntry?) -> [String] {
         guard var blank = new ?? old else { return [] }
@@ -19,10 +22,7 @@ extension ConfigEntry {
         case .ingressGateway: fields = IngressGateway(new).ports.interruptions(after: IngressGateway(old).ports)
         case .apiGateway: fields = new.gatewayPorts.interruptions(after: old.gatewayPorts)
         case .serviceIntentions:
-            guard change.revokes else { return [] }
-            return [
-                "if the protocol is tcp, this change of Sources also closes the open connections of allowed callers"
-            ]
+            return change.revokes ? [Self.revocationWarning] : []
         case .exportedServices, .fileSystemCertificate, .httpRoute, .inlineCertificate, .jwtProvider, .serviceResolver,
             .serviceRouter, .serviceSplitter, .tcpRoute, .terminatingGateway:
             break

@@ -1,7 +1,7 @@
 import Registry
 import Units
 
-/// What the defaults of a service ask for, and the built-in proxy can't do. Each text names a setting and its entry.
+/// The defaults of a service that the built-in proxy can't obey. Each text names a setting and its entry.
 public struct EnvoyOnlySettings: Sendable, Equatable {
     /// The settings that may refuse calls to the service.
     public private(set) var inbound: [String] = []

@@ -50,9 +50,10 @@ extension ExternalService {
         let settings = registry.serviceSettings(service).value
         let identity = facts.identity(service)
         let rules = registry.rules(toward: service, fallback: facts.fallback).value
+        let prefersNearby: Bool = registry.prefersNearby(service)
         func way(_ name: String, _ group: InstanceGroup, _ addresses: [String]?) -> ExternalService {
             var target = MeshCluster.Target(identity, filter: group.filter, takesOnlyPassing: group.takesOnlyPassing)
-            target.isOutside = true
+            (target.isOutside, target.prefersNearby) = (true, prefersNearby)
             var cluster = MeshCluster(
                 name: MeshName.outside(name), serverName: name, protocol: settings.protocol,
                 settings: UpstreamSettings(), targets: [target])

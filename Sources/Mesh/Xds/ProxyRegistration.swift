@@ -60,7 +60,7 @@ public struct ProxyRegistration: Sendable, Equatable {
     public var address = ""
     public var port = 0
     /// Nil if neither the proxy nor its agent has a locality.
-    var nearness: Nearness?
+    public var nearness: Nearness?
     /// Further addresses, at which a gateway may listen.
     public var taggedAddresses: [String: MeshInstance.Place] = [:]
     /// The address where the service itself listens.

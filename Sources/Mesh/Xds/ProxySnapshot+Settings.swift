@@ -86,7 +86,7 @@ extension ProxySnapshot {
     }
 
     /// - Parameter service: nil for the proxy's own.
-    private mutating func note(_ reasons: [String], about service: String? = nil) {
+    mutating func note(_ reasons: [String], about service: String? = nil) {
         let service = service ?? self.registration.service
         self.add(
             reasons.map {

@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
 import Files
@@ -39,14 +40,32 @@ public struct EntryName {
 }
 
 extension APIClient {
-    /// For warnings only, so it is nil if the entry can't be read. The write that follows reports its own errors.
-    fileprivate func entry(_ name: EntryName) async -> ConfigEntry? {
+    /// The warnings about connections that a write or deletion will close. That request reports its own errors.
+    fileprivate func interruptions(of name: EntryName, becoming new: ConfigEntry?) async -> [String] {
+        let kind: ConfigEntry.Kind? = ConfigEntry.Kind(rawValue: name.kind)
         var name: EntryName = name
-        name.name = ConfigEntry.Kind(rawValue: name.kind)?.onlyName ?? name.name
-        guard let reply = try? await self.send(.GET, name.path, timeout: .seconds(5)),
-            reply.status == 200
-        else { return nil }
-        return try? ConfigEntry(unvalidated: HCLDocument.parse(reply.body, syntax: .json, file: name.text))
+        name.name = kind?.onlyName ?? name.name
+        let reply: AgentReply? = try? await self.send(.GET, name.path, timeout: .seconds(5))
+        var old: ConfigEntry?
+        if let reply, reply.status == 200 {
+            old = try? ConfigEntry(unvalidated: HCLDocument.parse(reply.body, syntax: .json, file: name.text))
+        }
+        guard old != nil || reply?.status == 404 else {
+            return ["the old entry could not be read, so it is unknown whether this change closes open connections"]
+        }
+        let found: [String] = ConfigEntry.interruptions(from: old, to: new)
+        if kind == .serviceIntentions, !found.isEmpty, await self.speaksHTTP(name.name) { return [] }
+        return found
+    }
+
+    /// False if the protocol can't be read.
+    func speaksHTTP(_ service: String) async -> Bool {
+        guard service != Intention.anyone,
+            let reply = try? await self.send(
+                .GET, "/v1/discovery-chain/" + PercentEncoding.of(service), timeout: .seconds(5)),
+            let chain = try? reply.decoded(AgentChain.Reply.self).Chain
+        else { return false }
+        return ServiceProtocol(rawValue: chain.`Protocol`)?.isHTTP == true
     }
 }
 
@@ -85,7 +104,8 @@ struct ConfigWrite: AsyncParsableCommand {
         let entry = try EntryFile.read(self.files[0])
         let name = try EntryName(of: entry)
         let client: APIClient = try self.api.client()
-        let old: ConfigEntry? = await client.entry(name)
+        let new: ConfigEntry? = try? ConfigEntry(reading: entry)
+        let interruptions: [String] = await client.interruptions(of: name, becoming: new)
         let answer = try await client.demand(
             .PUT, "/v1/config", query: self.cas ? [("cas", "\(self.modifyIndex)")] : [],
             body: Array(entry.json.utf8), failing: "Error writing config entry \(name.text)")
@@ -93,8 +113,8 @@ struct ConfigWrite: AsyncParsableCommand {
             throw CommandFailure("Config entry not updated: \(name.text)")
         }
         self.api.showDone("Config entry written: \(name.text)")
-        guard let new = try? ConfigEntry(reading: entry) else { return }
-        for problem in new.settingsWithoutEffect + ConfigEntry.interruptions(from: old, to: new) {
+        guard let new else { return }
+        for problem in new.settingsWithoutEffect + interruptions {
             Output.error("Warning: \(name.text): \(problem)")
         }
     }
@@ -155,7 +175,7 @@ struct ConfigDelete: AsyncParsableCommand {
             try self.filename.map { try EntryName(of: EntryFile.read($0)) }
             ?? EntryName(kind: self.kind, name: self.name)
         let client: APIClient = try self.api.client()
-        let old: ConfigEntry? = await client.entry(entry)
+        let interruptions: [String] = await client.interruptions(of: entry, becoming: nil)
         let answer = try await client.demand(
             .DELETE, entry.path, query: self.cas ? [("cas", "\(self.modifyIndex)")] : [],
             failing: "Error deleting config entry \(entry.text)")
@@ -163,7 +183,7 @@ struct ConfigDelete: AsyncParsableCommand {
             throw CommandFailure("Config entry not deleted: \(entry.text)")
         }
         self.api.showDone("Config entry deleted: \(entry.text)")
-        for problem in ConfigEntry.interruptions(from: old, to: nil) {
+        for problem in interruptions {
             Output.error("Warning: \(entry.text): \(problem)")
         }
     }

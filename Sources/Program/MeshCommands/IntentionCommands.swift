@@ -4,6 +4,7 @@ import ArgumentParser
 import Files
 import FoundationEssentials
 import JSON
+import MeshPolicy
 import Terminal
 import Units
 
@@ -166,7 +167,7 @@ struct IntentionDelete: AsyncParsableCommand {
 
     func run() async throws {
         let client = try self.api.client()
-        _ = try await IntentionPath.find(self.arguments, client)
+        let old: IntentionRow = try await IntentionPath.find(self.arguments, client).decoded(IntentionRow.self)
         let failing = "Error deleting the intention"
         if self.arguments.count == 1 {
             _ = try await client.demand(
@@ -176,6 +177,9 @@ struct IntentionDelete: AsyncParsableCommand {
                 .DELETE, IntentionPath.exact, query: IntentionPath.query(self.arguments), failing: failing)
         }
         self.api.showDone("Intention deleted.")
+        if old.Action == "allow", await !client.speaksHTTP(old.DestinationName) {
+            Output.error("Warning: \(old.DestinationName): \(ConfigEntry.revocationWarning)")
+        }
     }
 }
 

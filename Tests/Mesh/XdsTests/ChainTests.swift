@@ -55,6 +55,7 @@ struct ChainTests {
         #expect(set[.cluster].keys.sorted() == [apiCluster, "local_app"])
         let cluster = try set.read(.cluster, apiCluster, as: EnvoyCluster.self)
         #expect(cluster.outlierDetection.maxEjectionPercent.value == 50 && cluster.lbConfig == nil)
+        #expect(cluster.outlierDetection.baseEjectionTime.seconds == 10)
     }
 
     /// A caller's own protocol changes no name either.
@@ -116,7 +117,8 @@ struct ChainTests {
         #expect(
             admin.route.retryPolicy.retryOn
                 == "connect-failure,refused-stream,reset-before-request,retriable-status-codes")
-        #expect(admin.route.retryPolicy.retriableStatusCodes == [503] && admin.route.retryPolicy.numRetries.value == 5)
+        #expect(
+            admin.route.retryPolicy.retriableStatusCodes == [421, 503] && admin.route.retryPolicy.numRetries.value == 5)
 
         let debug = routes[1].match
         #expect(debug.headers.map(\.name) == ["x-debug", "x-old", "x-any"])

@@ -7,7 +7,7 @@ import Xds
 
 /// A client that accepts everything, and closes connections by Envoy's rules for updates of listeners.
 struct ListenerClient {
-    private var session = AdsSession(.incremental)
+    private(set) var session = AdsSession(.incremental)
     private(set) var listeners: [String: EnvoyListener] = [:]
 
     /// Returns the chains whose connections close: those with a successor, and all.
@@ -70,6 +70,16 @@ struct GenerationTests {
             }
         }
         #expect(kept > 20)
+    }
+
+    @Test func chainsThatAreTooLargeToSaveAreNamed() throws {
+        var (client, views) = (ListenerClient(), CachedViews())
+        _ = try client.take(sidecar(.http).resources().withGenerations())
+        let chains: HeldChains = client.session.heldChains
+        views.keep(["web": chains])
+        #expect(views.omitted == nil)
+        views.keep(Dictionary(uniqueKeysWithValues: (10_000..<20_000).map { ("web-\($0)", chains) }))
+        #expect(views.omitted?.last?.contains("web-19999") == true)
     }
 
     @Test func theOldestChainGoesAtTheBound() throws {

@@ -8,6 +8,13 @@ extension Registry {
         var chains = DiscoveryChains(self, view)
         return chains.chain(of: service)
     }
+
+    /// The `PrioritizeByLocality` of the service's own instances, wherever its chain leads.
+    public func prefersNearby(_ service: String) -> Bool {
+        var entries = ChainEntries(self)
+        let own: String = entries.resolver(of: service)?.localityMode ?? ""
+        return (own.isEmpty ? entries.proxyDefaults()?.localityMode : own) == "failover"
+    }
 }
 
 /// The chains of many services. Reads each entry once, so this is faster than asking the registry for each chain.

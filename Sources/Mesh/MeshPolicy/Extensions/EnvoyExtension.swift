@@ -34,7 +34,7 @@ public struct EnvoyExtension: Sendable, Equatable {
     public let isShared: Bool
     /// Unique among those of a proxy. It stays when only the script or the settings change.
     public private(set) var id: String = ""
-    /// What is wrong, beginning with its path within the extension. Only a later version can have stored such an entry.
+    /// The error, beginning with its path within the extension. Only a later version can have stored such an entry.
     public private(set) var problem: String?
     public private(set) var proxyType: String = Self.sidecar
     public private(set) var isInbound: Bool = true

@@ -52,8 +52,8 @@ public struct CachedViews: Codable, Sendable {
     var queries: [QueryCall: QueryResult]?
     /// By proxy. Nil if an older version has saved the state.
     private(set) var chains: [String: HeldChains]?
-    /// The topics that were too large.
-    private(set) var omitted: [String]?
+    /// The topics and chains that were too large.
+    public private(set) var omitted: [String]?
 
     /// The known keys of issuers of tokens.
     var tokenKeys: [TokenProvider.Keys: String] {
@@ -82,12 +82,17 @@ public struct CachedViews: Codable, Sendable {
     }
 
     /// Keeps 2 MiB of chains, which is about 2,000 of them.
-    mutating func keep(_ all: [String: HeldChains]) {
+    public mutating func keep(_ all: [String: HeldChains]) {
         var room: Int = Self.bytesMax / 2
         self.chains = [:]
         for (id, held) in all.sorted(by: { $0.key < $1.key }) {
             let size: Int = held.values.flatMap { $0.current + $0.earlier }.reduce(0) { $0 + $1.bytes.count }
-            guard size <= room else { continue }
+            guard size <= room else {
+                let text: String =
+                    "the filter chains of \(id), whose connections can close after any restart of the agent"
+                self.omitted = (self.omitted ?? []) + [text]
+                continue
+            }
             room -= size
             self.chains?[id] = held
         }

@@ -79,7 +79,7 @@ extension ProxySnapshot {
                 upstreams: upstreams)
         case .terminatingGateway:
             let services = registry.terminatingGateway(registration.service).value.map {
-                ExternalService.all(behind: $0, among: facts.services, registry, facts).map { $0.placed(reader) }
+                ExternalService.all(behind: $0, among: facts.services, registry, facts)
             }
             self.init(
                 identity: identity, registration: registration, settings: settings,
@@ -88,7 +88,7 @@ extension ProxySnapshot {
         self.isOnIPv6 = facts.isOnIPv6
         self.route(reader, facts, after: last)
         self.upstreams += registration.upstreams.filter(\.isQuery).map { Upstream(query: $0, settings, facts) }
-        self.noteMissingLocality()
+        self.noteIgnoredZones(facts)
         self.completeSettings(reader, facts)
         self.issuers = registry.tokenProviders(self.tokenProviders).map { provider in
             var keys = facts.tokenKeys[provider.keys]
@@ -100,13 +100,21 @@ extension ProxySnapshot {
         self.noteMissingIssuers(self.tokenProviders)
     }
 
-    private mutating func noteMissingLocality() {
-        guard self.registration.nearness == nil, self.clusters.contains(where: \.prefersNearby) else { return }
-        self.problems.append(
-            Problem(
-                summary: "a proxy can't obey a setting", service: self.registration.service,
-                reason: "PrioritizeByLocality has no effect: neither the proxy nor its agent has a locality",
-                code: .ignoredSetting))
+    private mutating func noteIgnoredZones(_ facts: MeshFacts) {
+        for cluster in self.clusters where cluster.prefersNearby {
+            let service: String? = cluster.targets.first?.service.service
+            let priorities: Int = cluster.targets.reduce(0) { $0 + ($1.prefersNearby ? 3 : 1) }
+            if self.registration.nearness == nil {
+                self.note(["PrioritizeByLocality has no effect: neither the proxy nor its agent has a locality"])
+            } else if facts.hosts[cluster.name, default: []].count > 1 {
+                self.note(["PrioritizeByLocality has no effect: an instance has a host name"], about: service)
+            } else if priorities > ProxyDefaults.priorities {
+                let reason: String =
+                    "the last Failover targets may get no calls: with PrioritizeByLocality, the targets need up to "
+                    + "\(priorities) priorities, and Envoy has \(ProxyDefaults.priorities)"
+                self.note([reason], about: service)
+            }
+        }
     }
 
     /// The names of the issuers that the rules need, in lower case.
@@ -153,18 +161,6 @@ extension ProxySnapshot {
             }
         }
         return upstreams
-    }
-}
-
-extension ExternalService {
-    /// Adds the service's `PrioritizeByLocality`.
-    fileprivate func placed(_ reader: PolicyReader) -> ExternalService {
-        guard let chain = try? reader.chain(of: self.identity.service) else { return self }
-        var service: ExternalService = self
-        service.cluster.targets[0].prefersNearby = chain.targets.values.contains {
-            $0.prefersNearby && sameName($0.service, self.identity.service)
-        }
-        return service
     }
 }
 

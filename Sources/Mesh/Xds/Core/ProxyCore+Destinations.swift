@@ -52,8 +52,10 @@ struct Reach: Sendable {
         var tiers: [[MeshInstance]] = self.groups.flatMap { group in
             group.prefersNearby ? place.tiers(of: group.instances) { $0.localityJSON } : [group.instances]
         }
-        // Envoy refuses more priorities.
-        if tiers.count > 128 { tiers = Array(tiers.filter { !$0.isEmpty }.prefix(128)) }
+        // `noteIgnoredZones` warns of this.
+        if tiers.count > ProxyDefaults.priorities {
+            tiers = Array(tiers.filter { !$0.isEmpty }.prefix(ProxyDefaults.priorities))
+        }
         // The same instances were encoded before, so this does not fail.
         self.ordered[place] = try? EncodedResource.endpoints(of: cluster, inOrder: tiers)
         return self.ordered[place] ?? self.endpoints

@@ -68,7 +68,7 @@ extension ProxySnapshot {
         return patch.services.contains(service.asciiLowercased)
     }
 
-    /// What the agent knows of. Envoy reports the scripts, modules and values that it refuses.
+    /// The problems that the agent can see. Envoy reports the scripts, modules and values that it refuses.
     var extensionProblems: [String] {
         self.settings.extensions.flatMap { one -> [String] in
             self.problems(of: one).map { "\(one.name) in EnvoyExtensions \($0)" }

@@ -7,15 +7,17 @@ import SwiftProtobuf
 /// Envoy closes the connections of a chain that changes or goes, after its drain time. That time is short, because a deny must end
 /// connections. So a chain never changes: it is named after its content, and a matcher leads new connections to the newest one. An
 /// earlier one stays in the listener, unless its successor demands something that it did not.
-struct ChainGenerations: Sendable, Equatable, Codable {
+public struct ChainGenerations: Sendable, Equatable, Codable {
     struct Chain: Sendable, Equatable, Codable {
         var name: String
         /// Which connections the chain gets, and which service they reach. Its successors have the same.
         var purpose: String
-        /// What it checks before it lets traffic pass.
+        /// The checks that traffic must pass.
         var demands: Set<String>
         /// The names of its HTTP filters that come from extensions.
         var extensions: [String]
+        /// The name of its `DrainFilter`. Nil if it reads no requests.
+        var drainFilter: String?
         /// A listener with only this chain. Protobuf adds it to the chains of the listener before these bytes.
         var bytes: Data
     }
@@ -27,8 +29,6 @@ struct ChainGenerations: Sendable, Equatable, Codable {
     var current: [Chain] = []
     /// The newest first.
     var earlier: [Chain] = []
-    /// The names of the current chains' `DrainFilter`s.
-    var drainFilters: Set<String> = []
 
     /// The agent can't see when a chain's last connection ends, so their number is bounded.
     private var maxEarlier: Int { max(32, 4 * self.current.count) }
@@ -44,11 +44,11 @@ struct ChainGenerations: Sendable, Equatable, Codable {
     }
 }
 
-/// What one Envoy has, by listener. It outlives the stream and this process, as connections do.
-typealias HeldChains = [String: ChainGenerations]
+/// The chains of one Envoy, by listener. They outlive the stream and this process, as connections do.
+public typealias HeldChains = [String: ChainGenerations]
 
 extension AdsSession {
-    var heldChains: HeldChains {
+    public var heldChains: HeldChains {
         self[.listener].held.keys.reduce(into: [:]) { $0[$1] = self.heldChains(of: $1) }
     }
 
@@ -113,6 +113,7 @@ extension ChainGenerations {
         ]
         var demands: [String] = try written.tlsDemands + written.filters.map(\.name).filter(restrictsAccess)
         var extensions: [String] = []
+        var drainFilter: String?
         for (place, filter) in written.filters.enumerated() {
             if filter.typedConfig.isA(EnvoyTcpProxy.self) {
                 purpose.append(try EnvoyTcpProxy(serializedBytes: filter.typedConfig.value).statPrefix)
@@ -121,11 +122,14 @@ extension ChainGenerations {
             } else if filter.typedConfig.isA(EnvoyHttpConnectionManager.self) {
                 var manager = try EnvoyHttpConnectionManager(serializedBytes: filter.typedConfig.value)
                 purpose.append(manager.statPrefix)
+                // A sidecar may have a thousand upstreams. Their chains get new demands together, so they share a filter.
+                let isShared: Bool = !written.hasTransportSocket && manager.statPrefix.hasPrefix("upstream.")
+                let scope: [String] = [sources] + demands + (isShared ? [] : purpose + [manager.rds.routeConfigName])
                 demands += manager.demands
                 extensions = manager.httpFilters.map(\.name)
                     .filter { $0.hasPrefix(MeshName.guardPrefix) || $0.hasPrefix(MeshName.extensionPrefix) }
-                let drain: EnvoyHttpFilter = try DrainFilter.filter(for: manager, sources: sources)
-                self.drainFilters.insert(drain.name)
+                let drain: EnvoyHttpFilter = try DrainFilter.filter(for: manager, scope: scope)
+                drainFilter = drain.name
                 manager.httpFilters.insert(drain, at: 0)
                 chain.filters[place] = try EnvoyFilter(filter.name, manager)
             }
@@ -137,6 +141,7 @@ extension ChainGenerations {
         self.current.append(
             Chain(
                 name: chain.name, purpose: label, demands: Set(demands), extensions: extensions,
+                drainFilter: drainFilter,
                 bytes: try alone.serializedBytes()))
         return chain
     }

@@ -5,21 +5,38 @@ import SwiftProtobuf
 ///
 /// Each chain begins with a Lua filter that has no script. Once the chain has a successor, the filter gets one. The next response then
 /// has `Connection: close`, or comes with a GOAWAY. Running requests and streams go on.
+///
+/// A chain that has left its listener may lack a check, but Envoy serves its connections until the drain time ends. So its script
+/// also refuses each new request.
 enum DrainFilter {
     fileprivate static let prefix: String = "drain:"
 
-    /// Envoy has this function from 1.37 on.
-    fileprivate static let script: String = """
+    /// "Misdirected Request": a client may repeat any request on another connection (RFC 9110 §15.5.20). A 5xx status would make
+    /// callers eject the instance.
+    static let refusalStatus: UInt32 = 421
+
+    /// gRPC has no code for that status, and takes 503 as `UNAVAILABLE`.
+    private static let refusal: String = """
+        local kind = request:headers():get("content-type") or ""
+        local status = kind:find("^application/grpc") and "503" or "\(Self.refusalStatus)"
+        request:respond({[":status"] = status}, "the proxy's settings have changed: use a new connection")
+        """
+
+    /// Envoy can drain on demand from 1.37 on.
+    fileprivate static func script(refuses: Bool) -> String {
+        """
         function envoy_on_request(request)
           local stream = request:streamInfo()
           if stream.drainConnectionUponCompletion then stream:drainConnectionUponCompletion() end
+          \(refuses ? Self.refusal : "")
         end
         """
+    }
 
-    /// Chains with the same settings share one resource, whichever service they lead to.
-    static func filter(for manager: EnvoyHttpConnectionManager, sources: String) throws -> EnvoyHttpFilter {
+    /// Chains with the same settings and scope share one resource.
+    static func filter(for manager: EnvoyHttpConnectionManager, scope: [String]) throws -> EnvoyHttpFilter {
         var settings: EnvoyHttpConnectionManager = manager
-        (settings.statPrefix, settings.routeSpecifier) = (sources, nil)
+        (settings.statPrefix, settings.routeSpecifier) = (scope.joined(separator: " "), nil)
         var filter = EnvoyHttpFilter()
         filter.name = try Self.prefix + settings.shortHash
         filter.configDiscovery = EnvoyExtensionConfigSource(of: EnvoyLua.self)
@@ -55,12 +72,20 @@ extension AdsSession {
     func addFiltersOfEarlierChains(to target: inout ResourceSet) {
         let held: [ChainGenerations] = self[.listener].held.keys.compactMap { self.heldChains(of: $0) }
         let sent: [ChainGenerations] = self[.listener].underway?.resources.values.compactMap(\.generations) ?? []
+        let wanted: [ChainGenerations] = target[.listener].values.flatMap { [$0] + $0.plainer }.compactMap(
+            \.generations)
+        let current: Set<String> = Set((held + sent).flatMap(\.current).compactMap(\.drainFilter))
+        let allowed: Set<String> = Set((held.flatMap(\.earlier) + wanted.flatMap(\.current)).compactMap(\.drainFilter))
+        let knowsAll: Bool =
+            (self[.listener].isResumed || self[.listener].acceptedCount > 0) && held.count == self[.listener].held.count
         for name in self[.filter].names where target[.filter][name] == nil {
             // Only messages with required fields fail to encode.
             if name.hasPrefix(DrainFilter.prefix) {
                 var content = EnvoyLua()
-                if !(held + sent).contains(where: { $0.drainFilters.contains(name) }) {
-                    content.defaultSourceCode.inlineString = DrainFilter.script
+                if !current.contains(name) {
+                    // After a reconnect, the filter stays as it is until the client's chains are known.
+                    guard knowsAll || allowed.contains(name) else { continue }
+                    content.defaultSourceCode.inlineString = DrainFilter.script(refuses: !allowed.contains(name))
                 }
                 target[.filter][name] = try? .filter(name, content)
             } else if held.contains(where: { $0.earlier.contains { $0.extensions.contains(name) } }),

@@ -89,7 +89,10 @@ extension EnvoyCluster {
         // The attempts of a connection leave a zone only when all its instances are ejected.
         let ejectsZones: Bool = settings.prefersNearby && !settings.protocol.isHTTP
         if ejectsZones { self.ejectAtOnce() }
-        if settings.settings.passiveHealthCheck == nil, !ejectsZones { self.outlierDetection.tolerateRestarts() }
+        if settings.settings.passiveHealthCheck == nil, !ejectsZones {
+            self.outlierDetection.tolerateRestarts()
+            self.outlierDetection.baseEjectionTime = Google_Protobuf_Duration(ProxyDefaults.ejectionTime)
+        }
         if self.outlierDetection.hasMaxEjectionPercent { return }
         self.outlierDetection.maxEjectionPercent.value =
             if settings.hasFailover {

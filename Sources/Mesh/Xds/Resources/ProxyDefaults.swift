@@ -37,6 +37,11 @@ enum ProxyDefaults {
     static let attemptsPerTarget: Int32 = 2
     /// Failing instances are ejected up to this share of all: one of two, and never the only one.
     static let ejectedPercent: UInt32 = 50
+    /// A first ejection is short, because the instance may have recovered when the others fail. Envoy multiplies the time by
+    /// the number of ejections in a row.
+    static let ejectionTime: Nanoseconds = .seconds(10)
+    /// Envoy refuses endpoints with more priorities.
+    static let priorities: Int = 128
     /// The first share of a cluster with failover targets. See `ejectedPercent(among:after:)`.
     static let ejectedPercentWithFailover: UInt32 = 10
     /// Envoy ignores ejections while less than this share of the instances is left. It uses whole percents.
@@ -85,7 +90,8 @@ extension EnvoyRetryPolicy {
     /// Retries requests at another instance if no instance has processed them.
     static func another() throws -> EnvoyRetryPolicy {
         var policy = EnvoyRetryPolicy()
-        policy.retryOn = "connect-failure,refused-stream,reset-before-request"
+        policy.retryOn = "connect-failure,refused-stream,reset-before-request,retriable-status-codes"
+        policy.retriableStatusCodes = [DrainFilter.refusalStatus]
         policy.numRetries = Google_Protobuf_UInt32Value(ProxyDefaults.retries)
         var predicate = RetryHostPredicate()
         predicate.name = "envoy.retry_host_predicates.previous_hosts"
@@ -106,7 +112,7 @@ extension EnvoyRetryPolicy {
         if conditions.isEmpty { return }
         let known = Set(self.retryOn.split(separator: ",").map(String.init))
         self.retryOn = ([self.retryOn] + conditions.filter { !known.contains($0) }).joined(separator: ",")
-        self.retriableStatusCodes = retries.statusCodes.map { UInt32(clamping: $0) }
+        self.retriableStatusCodes += retries.statusCodes.map { UInt32(clamping: $0) }
         self.retryBackOff.baseInterval = Google_Protobuf_Duration(ProxyDefaults.pause.first)
         self.retryBackOff.maxInterval = Google_Protobuf_Duration(ProxyDefaults.pause.longest)
     }
