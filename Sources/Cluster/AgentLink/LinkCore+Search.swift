@@ -26,6 +26,13 @@ extension LinkCore {
         /// The number of rounds in which a server was too slow.
         var slowRounds: UInt64 = 0
         var hasTimedOut: Bool = false
+        /// In a large cluster: the first server that was not ready. Its connection stays open, and the next round begins with it.
+        var kept: String?
+        /// The server that was lost, and whether its process has ended. The leader then grants its agents a grace period.
+        var former: (address: String, hasEnded: Bool)?
+        /// Until this time, a round ends at `kept` if that server is starting.
+        var waitsUntil: Instant?
+        var isCutShort: Bool = false
 
         var nextDeadline: Instant? { self.steps.map(\.due).min() }
     }
@@ -58,6 +65,10 @@ extension LinkCore {
         search.places += new
         search.steps += self.spread(new.map { .ask($0) }, from: now)
         self.search = search
+        // This name belongs to the server that was asked first.
+        if new.isEmpty, search.kept != nil, !self.calls.values.contains(where: \.isOfSearch) {
+            self.hurrySearch(at: now)
+        }
         return self.tick(at: now)
     }
 
@@ -80,14 +91,39 @@ extension LinkCore {
         self.search?.steps[next].due = now
     }
 
+    /// After an outage, servers listen before they have applied their logs. Thousands of handshakes in each round would take
+    /// the processors that they need for that.
+    mutating func keepConnection(to address: String, isStarting: Bool, at now: Instant) {
+        guard self.spreadTime > .zero, self.server == nil, var search = self.search else { return }
+        defer { self.search = search }
+        search.kept = search.kept ?? address
+        // The others are probably starting, too. But an agent whose lease is about to end must ask them all.
+        let hasTime: Bool = search.former?.hasEnded == true || now > self.renewedAt + Self.lastChance + .seconds(3)
+        guard isStarting, hasTime, search.kept == address else { return }
+        // The grace period is at least twice as long.
+        let end: Instant = search.waitsUntil ?? now + min(Nanoseconds(8 * self.spreadTime.rawValue), .seconds(8))
+        search.waitsUntil = end
+        if now < end { (search.steps, search.lookUps, search.isCutShort) = ([], [], true) }
+    }
+
+    /// A connection that was kept would otherwise be opened again at once, by all agents together.
+    mutating func closeKeptConnection(to address: String) {
+        guard self.search?.kept == address else { return }
+        self.search?.kept = nil
+        self.directives.append(.close(address))
+    }
+
     mutating func continueSearch(at now: Instant) {
         while let position = self.search?.steps.firstIndex(where: { $0.due <= now }),
             let step = self.search?.steps.remove(at: position).step
         {
             switch step {
             case .beginRound:
-                let names: [String] = self.candidates.addresses.filter { $0 != self.server }
-                let steps: [(due: Instant, step: Search.Step)] = self.spread(names.map { .lookUp($0) }, from: now)
+                let kept: [String] = self.search?.kept.map { $0 == self.server ? [] : [$0] } ?? []
+                self.search?.places = kept
+                let names: [String] = self.candidates.addresses.filter { $0 != self.server && !kept.contains($0) }
+                let steps: [(due: Instant, step: Search.Step)] = self.spread(
+                    kept.map(Search.Step.ask) + names.map(Search.Step.lookUp), from: now)
                 self.search?.steps = steps
             case .lookUp(let name):
                 let number: UInt64 = self.nextNumber()
@@ -104,7 +140,7 @@ extension LinkCore {
     }
 
     mutating func endSearch() {
-        self.closePlaces()
+        self.closePlaces(except: nil)
         self.calls = self.calls.filter { !$0.value.isOfSearch }
         (self.search, self.hearsLeaderless) = (nil, false)
     }
@@ -133,7 +169,8 @@ extension LinkCore {
         self.search?.hasTimedOut = false
         self.search?.leaderless = nil
         self.search?.hasHeardLeaderless = false
-        self.closePlaces()
+        self.search?.isCutShort = false
+        self.closePlaces(except: search.kept)
         // An agent that starts during an outage does not let its clients wait.
         if !self.hadServer, !search.hasHeardServer { self.becomeAway() }
         if now.since(search.began) > Self.shortSearch, !search.isReported, self.refusals.isEmpty {
@@ -141,6 +178,7 @@ extension LinkCore {
             self.directives.append(.trace(.noServer(reason: self.lastFailure)))
         }
         var next: Instant = now + self.pause(at: now)
+        if search.isCutShort, let end = search.waitsUntil { next = min(next, max(end, now)) }
         // Perhaps only this agent is cut off. Then its lease gets no grace, so a long pause must not outlast it.
         let lastChance: Instant = self.renewedAt + Self.lastChance
         if !search.hasHeardServer, self.hadServer, now + .seconds(1) < lastChance, next > lastChance {
@@ -150,11 +188,11 @@ extension LinkCore {
         self.search?.steps = [(next, .beginRound)]
     }
 
-    private mutating func closePlaces() {
+    private mutating func closePlaces(except kept: String?) {
         for place in self.search?.places ?? [] where place != self.server && self.retiring[place] == nil {
-            self.directives.append(.close(place))
+            if place != kept { self.directives.append(.close(place)) }
         }
-        self.search?.places = []
+        self.search?.places = kept.map { [$0] } ?? []
     }
 
     private func spread(_ steps: [Search.Step], from now: Instant) -> [(due: Instant, step: Search.Step)] {

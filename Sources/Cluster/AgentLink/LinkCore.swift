@@ -153,6 +153,7 @@ public struct LinkCore: Sendable {
     /// The connection to this address has ended.
     public mutating func lost(_ address: String, reason: String, at now: Instant) -> [Directive] {
         if self.server == address { self.drop(address, reason: reason, at: now) }
+        self.closeKeptConnection(to: address)
         return self.tick(at: now)
     }
 
@@ -173,6 +174,10 @@ public struct LinkCore: Sendable {
             if case .refused(_, let reason, _) = error { self.note(refusal: reason, of: call.address) }
             if case .timedOut = error, call.isOfSearch { self.search?.hasTimedOut = true }
             if case .unreachable = error { self.note(refusal: nil, of: call.address) }
+            if case .unreachable(_, _, .machine) = error, self.search?.former?.address == call.address {
+                self.search?.former?.hasEnded = true
+            }
+            if self.search?.kept == call.address { self.search?.kept = nil }
             // The connection would try again and again until the round ends, which takes long in a large cluster.
             if call.isOfSearch, self.spreadTime > .zero, self.retiring[call.address] == nil {
                 self.directives.append(.close(call.address))
@@ -184,6 +189,9 @@ public struct LinkCore: Sendable {
             self.search?.hasHeardServer = true
             if call.isOfSearch {
                 self.noteLeaderless(call.address, response)
+                if response.failureKind == .unavailable {
+                    self.keepConnection(to: call.address, isStarting: response.ack.applied == 0, at: now)
+                }
             } else {
                 self.leave(call.address, because: response.error, at: now)
             }
@@ -303,6 +311,7 @@ public struct LinkCore: Sendable {
         self.calls = self.calls.filter { $0.value.address != address }
         self.directives += [.trace(.lost(address, reason: reason)), .close(address)]
         self.loseServer(at: now)
+        self.search?.former = (address, false)
     }
 
     private mutating func loseServer(at now: Instant) {

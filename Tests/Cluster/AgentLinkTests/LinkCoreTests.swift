@@ -31,6 +31,28 @@ private final class Link {
         return link
     }
 
+    /// A link of a cluster of 1,050 agents that has lost `a`, has reached no server in one round, and now asks `b`.
+    static func inOutage(haveEnded: Bool) -> Link {
+        let link: Link = Link(["a", "b", "c"])
+        link.accept("a") { $0.spreadMs = 1000 }
+        link.cut("a")
+        _ = link.take()
+        for address in ["b", "c", "a"] {
+            #expect(link.nextAsked() == ["ask \(address)"])
+            let error: TransportError = .unreachable(
+                address: address, reason: "", reached: haveEnded ? .machine : .nothing)
+            link.answer(link.calls[address], .failure(error))
+        }
+        #expect(link.nextAsked() == ["ask b"])
+        return link
+    }
+
+    /// Passes time until a server is asked.
+    func nextAsked() -> [String] {
+        for _ in 0..<1000 where !self.lines.contains(where: { $0.hasPrefix("ask") }) { self.pass(milliseconds: 10) }
+        return self.take().filter { $0.hasPrefix("ask") }
+    }
+
     /// What has happened since the last call.
     func take() -> [String] {
         defer { self.lines = [] }
@@ -193,6 +215,37 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
         }
         #expect(asked.contains { $0 >= .seconds(11) && $0 <= .milliseconds(12_500) }, "\(asked)")
         #expect(asked.count { $0 > .seconds(40) } <= 7, "\(asked)")
+    }
+
+    @Test func inALargeClusterAnAgentWaitsAWhileAtAStartingServerWithOneConnection() {
+        let link = Link.inOutage(haveEnded: true)
+        let end = link.now + .seconds(8)
+        while link.now < end {
+            link.refuse("b")
+            #expect(link.take().allSatisfy { $0 == "warn of all" })
+            #expect(link.nextAsked() == ["ask b"])
+        }
+        #expect(link.now <= end + .milliseconds(10))
+        link.refuse("b")
+        link.accept("c")
+        #expect(link.take() == ["ask c", "using c", "close b"])
+    }
+
+    @Test func anAgentWhoseLeaseMayEndDoesNotWaitAtAStartingServer() {
+        let link = Link.inOutage(haveEnded: false)
+        for address in ["b", "c", "a"] { link.refuse(address) }
+        #expect(link.take() == ["ask c", "ask a", "close c", "close a"])
+        #expect(link.nextAsked() == ["ask b"])
+        link.accept("b")
+        #expect(link.take() == ["using b"])
+    }
+
+    @Test func aKeptConnectionThatEndsIsClosed() {
+        let link = Link.inOutage(haveEnded: true)
+        link.refuse("b")
+        link.cut("b")
+        #expect(link.take() == ["close b"])
+        #expect(link.nextAsked() == ["ask c"])
     }
 
     @Test(arguments: [true, false]) func anAgentMovesOnlyIfTheOtherServerAgrees(agrees: Bool) {
