@@ -38,6 +38,8 @@ public struct CertificateVerifier: Sendable {
     /// How far outside of its validity a certificate is still accepted, in seconds.
     public let clockSkew: Int64
     private let trust: Trust
+    /// True if all trusted CAs are known to be self-signed. Otherwise each handshake checks its own CA.
+    private let areSelfSigned: Bool
 
     /// Trusts a known CA certificate. Nodes that have a certificate use this.
     public init(
@@ -52,7 +54,9 @@ public struct CertificateVerifier: Sendable {
     ) throws(CertificatesError) {
         self.clusterID = clusterID
         self.clockSkew = clockSkew
-        self.trust = .authorities(try authorities.map(Self.parse))
+        let certificates: [Certificate] = try authorities.map(Self.parse)
+        self.trust = .authorities(certificates)
+        self.areSelfSigned = certificates.allSatisfy(Self.isSelfSigned)
     }
 
     /// Trusts a CA by the hash of its public key. Joining nodes use this with their token.
@@ -60,6 +64,7 @@ public struct CertificateVerifier: Sendable {
         self.clusterID = token.clusterID
         self.clockSkew = clockSkew
         self.trust = .pin(token.pin)
+        self.areSelfSigned = false
     }
 
     /// Checks the chain that a peer has presented: the leaf first, all in DER. Throws the reason if it is not accepted.
@@ -168,8 +173,12 @@ public struct CertificateVerifier: Sendable {
         }
     }
 
+    private static func isSelfSigned(_ authority: Certificate) -> Bool {
+        authority.issuer == authority.subject && authority.isSigned(by: authority.publicKey)
+    }
+
     private func checkAuthority(_ authority: Certificate, _ now: UnixSeconds) throws(CertificatesError) {
-        guard authority.issuer == authority.subject, authority.isSigned(by: authority.publicKey) else {
+        guard self.areSelfSigned || Self.isSelfSigned(authority) else {
             throw .untrustedCertificate("the CA certificate is not self-signed")
         }
         guard case .authority = try? authority.extensions.basicConstraints(),

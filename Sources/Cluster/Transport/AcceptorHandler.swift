@@ -47,7 +47,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     private var raftBurst: [Raft.Message] = []
     private var replies: Replies?
     private(set) var context: ChannelHandlerContext?
-    private var deadline: Scheduled<Void>?
+    private let timer: ConnectionTimer = ConnectionTimer()
     private var acceptedUntil: NIODeadline = .distantPast
     private var isDraining = false
     private var isReading: Bool = true
@@ -157,7 +157,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     func ended() {
         let phase = self.phase
         self.phase = .closed
-        self.deadline?.cancel()
+        self.timer.cancel()
         self.replies?.close()
         self.raftBurst = []
         // Break the reference cycle handler → replies → handler.
@@ -173,8 +173,7 @@ final class AcceptorHandler: ChannelInboundHandler {
 
     private func closeAfter(_ delay: Nanoseconds, _ reason: String) {
         guard let context = self.context else { return }
-        self.deadline?.cancel()
-        self.deadline = context.eventLoop.assumeIsolated().scheduleTask(in: delay.timeAmount) {
+        self.timer.set(.now() + delay.timeAmount, on: context.eventLoop) {
             let isNew = self.surroundings.logThrottle.isNew(reason, of: context.remoteAddress?.ipAddress ?? "")
             self.turnAway(reason, context, isRepeated: !isNew)
         }
@@ -237,7 +236,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         let peer = Greeting.remote(hello, identity, connection: self.number)
         (self.phase, self.liveness.isOfAgent) = (.ready(peer), identity.role == .agent)
         self.reader.limit = self.surroundings.settings.frameBytes.rawValue
-        self.deadline?.cancel()
+        self.timer.cancel()
         let accepted = AcceptedPeer(
             remote: peer, nodeKey: self.verified.chain?.key, peerKey: self.verified.authority?.number ?? 0,
             ownKey: self.verified.ownKey)
@@ -277,7 +276,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         // Thousands of timers would keep a server busy. `isAccepted` also runs before requests and answers.
         let isOneOfMany: Bool = self.liveness.isOfAgent && self.surroundings.registry.count > 256
         let due: NIODeadline = self.liveness.nextCheck(after: isOneOfMany ? 4 : 1)
-        self.deadline = context.eventLoop.assumeIsolated().scheduleTask(deadline: due) {
+        self.timer.set(due, on: context.eventLoop) {
             self.acceptedUntil = .distantPast
             if self.liveness.isDead {
                 self.turnAway("no data arrived for \(self.surroundings.settings.idleTimeout)", context)

@@ -29,7 +29,7 @@ final class InitiatorHandler: ChannelInboundHandler {
     private var phase = Phase.securing
     private var reader: FrameReader
     private var context: ChannelHandlerContext?
-    private var deadline: Scheduled<Void>?
+    private let timer: ConnectionTimer = ConnectionTimer()
     private var isDraining = false
     private var unreadPings: Int = 0
     /// False until the channel is active. Until then, the code that opens the channel reports failures.
@@ -55,7 +55,7 @@ final class InitiatorHandler: ChannelInboundHandler {
     /// The deadline starts here, not in `handlerAdded`, because connecting has its own timeout.
     func channelActive(context: ChannelHandlerContext) {
         self.wasActive = true
-        self.deadline = context.eventLoop.assumeIsolated().scheduleTask(in: self.settings.handshakeTimeout.timeAmount) {
+        self.timer.set(.now() + self.settings.handshakeTimeout.timeAmount, on: context.eventLoop) {
             self.fail("the TLS handshake or the greeting took too long", context)
         }
         context.fireChannelActive()
@@ -124,7 +124,7 @@ final class InitiatorHandler: ChannelInboundHandler {
     private func ended(_ context: ChannelHandlerContext) {
         let phase = self.phase
         self.phase = .closed
-        self.deadline?.cancel()
+        self.timer.cancel()
         self.context = nil
         switch phase {
         case .closed: break
@@ -188,7 +188,7 @@ final class InitiatorHandler: ChannelInboundHandler {
         }
         surroundings.local.identities?.noteAccepted()
         let peer = Greeting.remote(hello, identity, connection: ConnectionNumbers.next())
-        self.deadline?.cancel()
+        self.timer.cancel()
         self.reader.limit = self.settings.frameBytes.rawValue
         self.phase = .ready(peer)
         guard self.connection.greeted(self.attempt, context.channel, self, peer) else {
@@ -259,7 +259,7 @@ final class InitiatorHandler: ChannelInboundHandler {
     }
 
     private func watch(_ context: ChannelHandlerContext) {
-        self.deadline = context.eventLoop.assumeIsolated().scheduleTask(deadline: self.liveness.nextCheck()) {
+        self.timer.set(self.liveness.nextCheck(), on: context.eventLoop) {
             guard case .ready(let peer) = self.phase else { return }
             if self.liveness.isDead {
                 self.fail("no data arrived for \(self.settings.idleTimeout)", context)

@@ -35,7 +35,8 @@ public struct KnownViews: Sendable {
         /// The topic in requests: the topic itself, or its substitute if the server does not know it.
         var asked: ViewTopic
         var lastUse: Instant
-        var rows: PartialRegistry = PartialRegistry()
+        var shared: SharedRows = SharedRows()
+        var rows: PartialRegistry { self.shared.rows }
         /// `rows` in the form that readers share, and their age. Nil until there are rows.
         var shown: (state: SharedRegistry, age: ViewAge)?
         /// The digest of `rows`. If it is empty, the agent requests all rows.
@@ -55,7 +56,7 @@ public struct KnownViews: Sendable {
         var refusal: (error: ClusterError, until: Instant)?
 
         mutating func dropRows() {
-            (self.rows, self.shown, self.digest) = (PartialRegistry(), nil, [])
+            (self.shared, self.shown, self.digest) = (SharedRows(), nil, [])
             (self.isRestored, self.isFollowed) = (false, false)
         }
     }
@@ -225,7 +226,7 @@ public struct KnownViews: Sendable {
         let age: ViewAge = view.shown?.age.joined(with: reported) ?? reported
         if let rows {
             self.wantSave(afterChangeOf: topic, isFirst: view.shown == nil, at: now)
-            (view.rows, view.digest, view.index) = (rows, Array(answer.digest), answer.index)
+            (view.shared, view.digest, view.index) = (SharedRows(rows), Array(answer.digest), answer.index)
             view.shown = (SharedRegistry(rows.registry), age)
         }
         if rows != nil || view.isRestored { self.directives.append(.changed(topic)) }
@@ -262,7 +263,7 @@ public struct KnownViews: Sendable {
         request.view.waitMs = view.isFollowed ? UInt32(clamping: wait.rawValue / 1_000_000) : 0
         let question: ViewQuestion = ViewQuestion(
             number: self.nextNumber(), topic: topic, request: request, pause: pause,
-            timeout: wait + .seconds(10), rows: view.rows)
+            timeout: wait + .seconds(10), shared: view.shared)
         self.views[topic]?.question = (question.number, now + pause)
         self.directives.append(.ask(question))
     }

@@ -3,6 +3,13 @@ import Protocol
 import Registry
 import Units
 
+/// A registry consists of dozens of references. Views and questions are copied often, so they hold their rows through one.
+final class SharedRows: Sendable {
+    let rows: PartialRegistry
+
+    init(_ rows: PartialRegistry = PartialRegistry()) { self.rows = rows }
+}
+
 /// A request for the changes of one view.
 public struct ViewQuestion: Sendable {
     public let number: UInt64
@@ -11,8 +18,9 @@ public struct ViewQuestion: Sendable {
     /// How long to wait before it is sent.
     public let pause: Nanoseconds
     public let timeout: Nanoseconds
-    /// What the agent has.
-    public let rows: PartialRegistry
+    let shared: SharedRows
+    /// The rows that the agent has.
+    public var rows: PartialRegistry { self.shared.rows }
 
     /// What a server has said.
     public struct Reply: Sendable {
