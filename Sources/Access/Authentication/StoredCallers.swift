@@ -113,6 +113,8 @@ public struct StoredCallers: Sendable {
     mutating func remove(_ hash: String) {
         if self.entries.removeValue(forKey: hash) == nil { return }
         self.proofsByHash[hash] = nil
+        self.entries.releaseSpareRoom()
+        self.proofsByHash.releaseSpareRoom()
         self.version += 1
     }
 

@@ -54,7 +54,13 @@ public final class AgentViews: Sendable {
         self.saveNotice.finish()
     }
 
-    public func handle(_ event: LinkEvent) { self.change { $0.handle(event, at: $1) } }
+    public func handle(_ event: LinkEvent) {
+        self.change { $0.handle(event, at: $1) }
+        guard case .renewed = event else { return }
+        self.state.withLock { $0.questions.releaseSpareRoom() }
+        self.hub.releaseSpareRoom()
+    }
+
     public func save() -> SavedViews { self.change { $0.save(at: $1) }.value }
 
     /// The number of views, and the size of their rows in bytes.

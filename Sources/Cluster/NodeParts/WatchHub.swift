@@ -37,6 +37,8 @@ public final class WatchHub: Sendable {
         var recent: [(index: LogIndex, touch: Touch)] = []
         /// `recent` contains all changes after this index.
         var recentSince = LogIndex.zero
+        /// The newest change at the last call of `releaseSpareRoom`.
+        var aged: LogIndex = .zero
         var nextID: UInt64 = 0
         var cancelled: Set<UInt64> = []
         var bySecond: [NIODeadline: Second] = [:]
@@ -54,6 +56,21 @@ public final class WatchHub: Sendable {
     }
 
     public var count: Int { self.state.withLock { $0.watchers.count } }
+
+    /// Frees the memory of a peak. Call it at intervals of seconds: changes from before the last call may be forgotten.
+    public func releaseSpareRoom() {
+        self.state.withLock { state in
+            state.watchers.releaseSpareRoom()
+            state.exact.releaseSpareRoom()
+            state.prefixes.releaseSpareRoom()
+            let dropped: Int = state.recent.count - 256
+            if dropped > 256, state.recent[dropped - 1].index <= state.aged {
+                state.recentSince = state.recent[dropped - 1].index
+                state.recent = Array(state.recent[dropped...])
+            }
+            state.aged = state.recent.last?.index ?? .zero
+        }
+    }
 
     /// Returns when something in `watches` was changed after `index`, when everything was replaced, when the time is
     /// over, or when the task is cancelled. The watch is removed then. Returns false if there are too many watches.

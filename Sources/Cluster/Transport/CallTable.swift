@@ -75,6 +75,7 @@ struct CallTable: Sendable {
 
     /// Removes every call whose deadline has passed. Also returns the earliest deadline of the remaining calls.
     mutating func expire(at now: NIODeadline) -> (expired: [Call], next: NIODeadline?) {
+        self.calls.releaseSpareRoom()
         var expired: [UInt64] = []
         var next: NIODeadline?
         for (number, call) in self.calls {

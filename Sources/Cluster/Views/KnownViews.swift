@@ -360,6 +360,7 @@ public struct KnownViews: Sendable {
     private mutating func removeUnused(at now: Instant) {
         guard now.since(self.sweptAt) >= .seconds(30) else { return }
         self.sweptAt = now
+        defer { self.views.releaseSpareRoom() }
         for topic in self.topics {
             guard let view = self.views[topic], view.isFollowed, now.since(view.lastUse) > self.settings.idleTime
             else { continue }

@@ -108,6 +108,7 @@ public struct OutputTable: Sendable {
     /// Removes these outputs, unless they belong to a newer row by now.
     mutating func remove(_ outputs: [(key: OutputKey, modifyIndex: UInt64)]) {
         for (key, modifyIndex) in outputs where self[key]?.modifyIndex == modifyIndex { self.remove(key) }
+        self.entries.releaseSpareRoom()
         self.shrink()
     }
 

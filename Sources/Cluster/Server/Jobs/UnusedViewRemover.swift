@@ -1,4 +1,5 @@
 import ClusterAPI
+import NodeParts
 import Units
 import Views
 
@@ -7,5 +8,8 @@ struct UnusedViewRemover: RepeatedJob {
     let server: Server
     var pause: Nanoseconds? { .seconds(30) }
 
-    func work() async { await self.server.viewCache.removeUnused(at: SystemClock.now()) }
+    func work() async {
+        await self.server.viewCache.removeUnused(at: SystemClock.now())
+        self.server.watches.releaseSpareRoom()
+    }
 }

@@ -39,15 +39,16 @@ final class LogWatch: Sendable {
     /// The time without work after which `readSlice` is due. Nil between two rounds.
     var pause: Nanoseconds? { self.state.withLock { $0.due <= SystemClock.now() } ? Self.quiet : nil }
 
-    func readSlice(of storage: LogStorage) {
-        if self.pause == nil { return }
+    /// - Returns: true at the end of a round that has found no damage.
+    func readSlice(of storage: LogStorage) -> Bool {
+        if self.pause == nil { return false }
         // Without a leader, this may be the last server. Its cached pages and its files must stay as they are for a recovery.
         // The scrub throws only after a fatal error, which has stopped this server already.
         let result: LogStorage.ScrubResult? =
             self.hasLeader() ? try? storage.scrub(entries: 128, maxBytes: 64 << 10) : nil
-        if result?.finished == false { return }
+        if result?.finished == false { return false }
         self.state.withLock { $0.due = SystemClock.now() + Self.interval }
-        guard let result else { return }
+        guard let result else { return false }
         let isNew: Bool = self.state.withLock { exchange(&$0.damage, with: result.damage) } != result.damage
         switch result.damage {
         case nil: break
@@ -60,11 +61,12 @@ final class LogWatch: Sendable {
             self.report(.dropLog(through: storage.lastIndex))
             self.report(.rewriteSnapshot)
         case .pages(let reason):
-            guard isNew else { return }
+            guard isNew else { return false }
             self.logger.error(
                 "the log has damaged pages: check the disk, and restart this server while the others are healthy",
                 metadata: ["file": "\(storage.directory)/raft.db", "reason": "\(reason)"])
             self.report(.snapshotNow)
         }
+        return result.damage == nil
     }
 }

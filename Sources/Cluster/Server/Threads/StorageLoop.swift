@@ -77,7 +77,7 @@ final class StorageLoop: @unchecked Sendable {
         self.isFull = false
         self.compactThrough = .zero
         while let items = self.inbox.take(timeout: self.pause) {
-            if items.isEmpty, self.mayScrub { self.watch.readSlice(of: storage) }
+            if items.isEmpty, self.mayScrub, self.watch.readSlice(of: storage) { self.shrink(storage) }
             for item in items {
                 switch item {
                 case .persist(let batches): self.waiting += batches
@@ -189,6 +189,17 @@ final class StorageLoop: @unchecked Sendable {
             self.compactThrough = .zero
         } catch {
             self.fatal("the log could not be compacted: \(error)")
+        }
+    }
+
+    private func shrink(_ storage: LogStorage) {
+        do throws(StorageError) {
+            _ = try storage.shrinkAfterPeak(at: SystemClock.now())
+        } catch {
+            if case .fatal = error { return self.fatal("the file of the log could not shrink: \(error)") }
+            self.logger.warning(
+                "the file of the log can't shrink: it keeps its size until the next attempt",
+                metadata: ["file": "\(self.directory)/raft.db", "reason": "\(error)"])
         }
     }
 
