@@ -4,6 +4,7 @@
 
 import contextlib
 import json
+import shutil
 
 import pytest
 from harness import PRODUCTION, SERAI, Connection, Envoy, eventually, find_envoy, free_port, run
@@ -54,6 +55,33 @@ def test_no_request_on_an_open_connection_bypasses_a_new_check(mesh, version):
     # The first chain returns under its name.
     mesh.write(DEFAULTS)
     web.reaches("api", "/secret")
+
+
+def test_a_chain_that_the_agent_has_forgotten_is_drained(mesh):
+    mesh.write(DEFAULTS)
+    mesh.allow("web", "api")
+    api, web = mesh.register("api"), mesh.service("web", upstreams=["api"])
+    envoy = with_long_drain(mesh, api, "")
+    web.reaches("api")
+    draining = envoy.stat("total_filter_chains_draining")
+    mesh.write({**DEFAULTS, "MaxRequestHeadersKB": 80})
+    eventually(lambda: "drainConnectionUponCompletion" in envoy.config())
+    assert envoy.stat("total_filter_chains_draining") == draining
+    api.node.kill()
+    shutil.rmtree(api.node.data / "proxies")
+    api.node.start()
+    eventually(lambda: envoy.stat("total_filter_chains_draining") > draining)
+    web.reaches("api")
+
+
+def test_the_421_of_a_service_is_not_retried(mesh):
+    mesh.write(DEFAULTS)
+    mesh.allow("web", "api")
+    api = mesh.service("api", respond=lambda one: (421, "no") if one.path == "/order" else "yes")
+    web = mesh.service("web", upstreams=["api"])
+    web.reaches("api")
+    assert web.call("api", "/order").status == 421
+    assert [one.path for one in api.workload.requests].count("/order") == 1
 
 
 @pytest.mark.parametrize("protocol", ["http", "tcp"])

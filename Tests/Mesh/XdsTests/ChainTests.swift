@@ -116,9 +116,9 @@ struct ChainTests {
         // Our own retries stay.
         #expect(
             admin.route.retryPolicy.retryOn
-                == "connect-failure,refused-stream,reset-before-request,retriable-status-codes")
+                == "connect-failure,refused-stream,reset-before-request,retriable-headers,retriable-status-codes")
         #expect(
-            admin.route.retryPolicy.retriableStatusCodes == [421, 503] && admin.route.retryPolicy.numRetries.value == 5)
+            admin.route.retryPolicy.retriableStatusCodes == [503] && admin.route.retryPolicy.numRetries.value == 5)
 
         let debug = routes[1].match
         #expect(debug.headers.map(\.name) == ["x-debug", "x-old", "x-any"])

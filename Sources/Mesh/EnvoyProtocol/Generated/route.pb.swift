@@ -136,6 +136,8 @@ public nonisolated struct EnvoyRetryPolicy: Sendable {
   /// Clears the value of `retryBackOff`. Subsequent reads from it will return its default value.
   public mutating func clearRetryBackOff() {self._retryBackOff = nil}
 
+  public var retriableHeaders: [EnvoyHeaderMatcher] = []
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated struct RetryPriority: Sendable {
@@ -879,7 +881,7 @@ nonisolated extension EnvoyQueryParameterMatcher: SwiftProtobuf.Message, SwiftPr
 
 nonisolated extension EnvoyRetryPolicy: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RetryPolicy"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}retry_on\0\u{3}num_retries\0\u{4}\u{2}retry_priority\0\u{3}retry_host_predicate\0\u{3}host_selection_retry_max_attempts\0\u{3}retriable_status_codes\0\u{3}retry_back_off\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}retry_on\0\u{3}num_retries\0\u{4}\u{2}retry_priority\0\u{3}retry_host_predicate\0\u{3}host_selection_retry_max_attempts\0\u{3}retriable_status_codes\0\u{3}retry_back_off\0\u{3}retriable_headers\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -894,6 +896,7 @@ nonisolated extension EnvoyRetryPolicy: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 6: try { try decoder.decodeSingularInt64Field(value: &self.hostSelectionRetryMaxAttempts) }()
       case 7: try { try decoder.decodeRepeatedUInt32Field(value: &self.retriableStatusCodes) }()
       case 8: try { try decoder.decodeSingularMessageField(value: &self._retryBackOff) }()
+      case 9: try { try decoder.decodeRepeatedMessageField(value: &self.retriableHeaders) }()
       default: break
       }
     }
@@ -925,6 +928,9 @@ nonisolated extension EnvoyRetryPolicy: SwiftProtobuf.Message, SwiftProtobuf._Me
     try { if let v = self._retryBackOff {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
     } }()
+    if !self.retriableHeaders.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.retriableHeaders, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -936,6 +942,7 @@ nonisolated extension EnvoyRetryPolicy: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.hostSelectionRetryMaxAttempts != rhs.hostSelectionRetryMaxAttempts {return false}
     if lhs.retriableStatusCodes != rhs.retriableStatusCodes {return false}
     if lhs._retryBackOff != rhs._retryBackOff {return false}
+    if lhs.retriableHeaders != rhs.retriableHeaders {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -13,13 +13,16 @@ enum DrainFilter {
 
     /// "Misdirected Request": a client may repeat any request on another connection (RFC 9110 §15.5.20). A 5xx status would make
     /// callers eject the instance.
-    static let refusalStatus: UInt32 = 421
+    private static let refusalStatus: UInt32 = 421
+    /// Proxies retry by this header. A service may send that status after it has done the work.
+    static let refusalHeader: String = "x-serai-outdated-connection"
 
     /// gRPC has no code for that status, and takes 503 as `UNAVAILABLE`.
     private static let refusal: String = """
         local kind = request:headers():get("content-type") or ""
         local status = kind:find("^application/grpc") and "503" or "\(Self.refusalStatus)"
-        request:respond({[":status"] = status}, "the proxy's settings have changed: use a new connection")
+        local headers = {[":status"] = status, ["\(Self.refusalHeader)"] = "1"}
+        request:respond(headers, "the proxy's settings have changed: use a new connection")
         """
 
     /// Envoy can drain on demand from 1.37 on.
@@ -69,7 +72,7 @@ extension AdsResponse {
 
 extension AdsSession {
     /// Adds the filters whose settings depend on the listeners that this client has.
-    func addFiltersOfEarlierChains(to target: inout ResourceSet) {
+    mutating func addFiltersOfEarlierChains(to target: inout ResourceSet) {
         let held: [ChainGenerations] = self[.listener].held.keys.compactMap { self.heldChains(of: $0) }
         let sent: [ChainGenerations] = self[.listener].underway?.resources.values.compactMap(\.generations) ?? []
         let wanted: [ChainGenerations] = target[.listener].values.flatMap { [$0] + $0.plainer }.compactMap(
@@ -86,6 +89,7 @@ extension AdsSession {
                     // After a reconnect, the filter stays as it is until the client's chains are known.
                     guard knowsAll || allowed.contains(name) else { continue }
                     content.defaultSourceCode.inlineString = DrainFilter.script(refuses: !allowed.contains(name))
+                    if !allowed.contains(name) { self.resendListenersWithUnknownChains() }
                 }
                 target[.filter][name] = try? .filter(name, content)
             } else if held.contains(where: { $0.earlier.contains { $0.extensions.contains(name) } }),
@@ -93,6 +97,17 @@ extension AdsSession {
             {
                 // A removed extension must not ask a server whose cluster is gone. This filter lets everything pass.
                 target[.filter][name] = try? .filter(name, EnvoyHTTPRBAC())
+            }
+        }
+    }
+
+    /// The version of a listener does not tell its earlier chains. If they were not saved, they must go, or they would refuse for ever.
+    private mutating func resendListenersWithUnknownChains() {
+        let listeners: Subscription = self[.listener]
+        guard listeners.underway == nil else { return }
+        for (name, held) in listeners.held where held.acceptance == 0 && listeners.refusals[name] == nil {
+            if self.chainsOfLastStream[name]?.version != held.version {
+                self.types[ResourceType.listener.rawValue].due.insert(name)
             }
         }
     }

@@ -90,8 +90,10 @@ extension EnvoyRetryPolicy {
     /// Retries requests at another instance if no instance has processed them.
     static func another() throws -> EnvoyRetryPolicy {
         var policy = EnvoyRetryPolicy()
-        policy.retryOn = "connect-failure,refused-stream,reset-before-request,retriable-status-codes"
-        policy.retriableStatusCodes = [DrainFilter.refusalStatus]
+        policy.retryOn = "connect-failure,refused-stream,reset-before-request,retriable-headers"
+        var refused = EnvoyHeaderMatcher()
+        (refused.name, refused.presentMatch) = (DrainFilter.refusalHeader, true)
+        policy.retriableHeaders = [refused]
         policy.numRetries = Google_Protobuf_UInt32Value(ProxyDefaults.retries)
         var predicate = RetryHostPredicate()
         predicate.name = "envoy.retry_host_predicates.previous_hosts"
@@ -112,7 +114,7 @@ extension EnvoyRetryPolicy {
         if conditions.isEmpty { return }
         let known = Set(self.retryOn.split(separator: ",").map(String.init))
         self.retryOn = ([self.retryOn] + conditions.filter { !known.contains($0) }).joined(separator: ",")
-        self.retriableStatusCodes += retries.statusCodes.map { UInt32(clamping: $0) }
+        self.retriableStatusCodes = retries.statusCodes.map { UInt32(clamping: $0) }
         self.retryBackOff.baseInterval = Google_Protobuf_Duration(ProxyDefaults.pause.first)
         self.retryBackOff.maxInterval = Google_Protobuf_Duration(ProxyDefaults.pause.longest)
     }
