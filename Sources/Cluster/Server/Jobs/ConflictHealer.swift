@@ -84,6 +84,7 @@ struct ConflictHealer<Ports: MemberPorts>: RepeatedJob {
         let twins: [Survivor] = servers.filter { other in
             let id = NodeID(other.id)
             if configuration.isVoter(id) || self.server.hasRevoked(id) { return false }
+            guard other.quorums.contains(where: { $0.contains(other.id) }) else { return false }
             return configuration.voters.contains { $0.name == other.name && $0.address == other.place }
         }
         if twins.isEmpty { return voters }
