@@ -123,6 +123,18 @@ import Testing
         #expect(await self.fixture.put("/v1/session/renew/\(none)").short == "404 Session id '\(none)' not found")
     }
 
+    @Test func aServerThatLagsRenewsExactlyTheLivingSessions() async {
+        let cluster = self.fixture.cluster
+        let without = cluster.committed
+        let id = await self.create(#"{"TTL":"10s"}"#)
+        let with = cluster.committed
+        cluster.lag(at: without)
+        #expect(await self.fixture.put("/v1/session/renew/\(id)").status == 200)
+        #expect(await self.fixture.put("/v1/session/destroy/\(id)").status == 200)
+        cluster.lag(at: with)
+        #expect(await self.fixture.put("/v1/session/renew/\(id)").status == 404)
+    }
+
     @Test func sessionsAreListedByNode() async {
         let id = await self.create("")
         #expect(await self.fixture.get("/v1/session/node/s1").body.contains(id))

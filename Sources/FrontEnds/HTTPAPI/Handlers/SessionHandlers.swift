@@ -139,18 +139,13 @@ enum SessionHandlers {
         try ReadOptions.check(request.query, api.settings)
         let id = try self.id(request)
         let server = try api.server
-        if request.caller.isUnlimited {
-            if let session = api.newestState?.session(id).value { request.note(.write(.session, session.node)) }
-        } else if let session = try await api.view(.default).registry.session(id).value {
-            try request.require(.write(.session, session.node))
+        // A session never changes, and the leader confirms that it lives. So only a refusal needs the newest state.
+        var known: Session? = api.newestState?.session(id).value
+        if known.map({ request.caller.permits(.write(.session, $0.node)) }) != true {
+            known = try await api.view(.default).registry.session(id).value
         }
-        let found: Bool
-        do throws(ClusterError) {
-            found = try await server.renewSession(id)
-        } catch {
-            throw APIError(error)
-        }
-        guard found, let session = try await api.view(.default).registry.session(id).value else {
+        if let known { try request.require(.write(.session, known.node)) }
+        guard let session = known, try await APIError.converting(await server.renewSession(id)) else {
             throw APIError(404, "Session id '\(id)' not found")
         }
         return .json(request) { writer in writer.array { $0.session(session) } }
