@@ -371,7 +371,10 @@ final class AcceptorHandler: ChannelInboundHandler {
             case .view(let view): handler.answer(view, reply: reply).map { replies.note(for: call, cancel: $0) } != nil
             default: false
             }
-        if !isTaken { self.run(call, replies, overflow: overflow) { await handler.handle(request, from: peer) } }
+        if isTaken { return }
+        replies.run(call, startsOnLoop: request.startsOnLoop, overflow: overflow) {
+            await handler.handle(request, from: peer)
+        }
     }
 
     private func send(_ response: PeerResponse, to call: UInt64) {
@@ -397,15 +400,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         _ call: UInt64, _ context: ChannelHandlerContext, _ answer: @escaping @Sendable () async -> PeerResponse
     ) {
         guard self.admit(call, context), let replies = self.replies else { return }
-        self.run(call, replies, answer)
-    }
-
-    private func run(
-        _ call: UInt64, _ replies: Replies, overflow: ReplyQueue.Overflow = .fail,
-        _ answer: @escaping @Sendable () async -> PeerResponse
-    ) {
-        let task = Task { replies.finish(call, await answer(), overflow: overflow) }
-        replies.note(for: call) { task.cancel() }
+        replies.run(call, answer)
     }
 
     // MARK: Writing

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import NIOConcurrencyHelpers
 import NIOCore
 import Protocol
@@ -34,6 +35,8 @@ final class Replies: Sendable {
     /// The most bytes of one response.
     private let largest: Int
     private static let batchBytes: Int = 256 << 10
+    /// In bytes. Encoding a larger body would hold up the other connections.
+    private static let largestOnLoop: Int = 128 << 10
 
     init(
         _ handler: AcceptorHandler, on eventLoop: any EventLoop, settings: TransportSettings, budget: ReplyQueue.Budget
@@ -55,6 +58,27 @@ final class Replies: Sendable {
             state.running[call] = .started
             return .admitted
         }
+    }
+
+    /// Answers an admitted call in a task. Call this on the event loop.
+    /// - Parameter startsOnLoop: saves two switches of threads. `answer` must move longer work to another executor.
+    func run(
+        _ call: UInt64, startsOnLoop: Bool = false, overflow: ReplyQueue.Overflow = .fail,
+        _ answer: @escaping @Sendable () async -> PeerResponse
+    ) {
+        let task: Task<Void, Never>
+        if startsOnLoop {
+            task = Task.immediate(executorPreference: EventLoopExecutor(self.eventLoop)) {
+                let response: PeerResponse = await answer()
+                if response.http.body.count <= Self.largestOnLoop {
+                    return self.finish(call, response, overflow: overflow)
+                }
+                Task { self.finish(call, response, overflow: overflow) }
+            }
+        } else {
+            task = Task { self.finish(call, await answer(), overflow: overflow) }
+        }
+        self.note(for: call) { task.cancel() }
     }
 
     /// Stores the function that cancels a call. The call may be answered already.
@@ -152,5 +176,17 @@ final class Replies: Sendable {
 
     private func scheduleDrain() {
         self.eventLoop.hop { self.handler.value.drainReplies() }
+    }
+}
+
+extension PeerRequest {
+    /// True if the handler only passes the request on: to its caller's lane, or to the replica.
+    var startsOnLoop: Bool {
+        switch self.kind {
+        // A request without a header is an agent's own, and may read the next part of a long response.
+        case .http(let http)?: !http.headers.isEmpty && http.target.utf8.count <= 1024 && http.body.count <= 16 << 10
+        case .sessionRenew?: true
+        default: false
+        }
     }
 }

@@ -10,8 +10,7 @@ import Units
 // The JSON of the agent's own services and checks (see Consul's API documentation, "Agent").
 extension JSONWriter {
     /// An empty `contentHash` is omitted.
-    mutating func agentService(_ service: LogService, datacenter: String, contentHash: String = "") {
-        let row = service.row
+    mutating func agentService(_ row: ServiceInstance, datacenter: String, contentHash: String = "") {
         self.object { writer in
             writer.optionalField("Kind", row.kind)
             writer.field("ID", row.id)

@@ -7,6 +7,7 @@ import JSON
 import LocalAgent
 import NIOCore
 import Protocol
+import Registry
 import Threads
 import Units
 
@@ -19,10 +20,9 @@ struct AgentServiceHandlers {
         let services = await self.agent.state().services
         return .json(request, capacity: services.count * 300) { writer in
             writer.object { writer in
-                for service in services
-                where service.row.isVisible(to: request.caller) && filter.admits(service.row) {
-                    writer.key(text: service.id)
-                    writer.agentService(service, datacenter: api.cluster.identity.datacenter)
+                for row in services.lazy.map(\.row) where row.isVisible(to: request.caller) && filter.admits(row) {
+                    writer.key(text: row.id)
+                    writer.agentService(row, datacenter: api.cluster.identity.datacenter)
                 }
             }
         }
@@ -50,7 +50,7 @@ struct AgentServiceHandlers {
             }
         }
         return APIResponse.json(request) {
-            $0.agentService(current.service, datacenter: api.cluster.identity.datacenter, contentHash: current.hash)
+            $0.agentService(current.service.row, datacenter: api.cluster.identity.datacenter, contentHash: current.hash)
         }.with("X-Consul-Contenthash", current.hash)
     }
 
@@ -59,7 +59,7 @@ struct AgentServiceHandlers {
     ) throws(APIError) -> (service: LogService, hash: String) {
         guard let service = state.service(id) else { throw APIError(404, "unknown service ID: \(id)") }
         var writer = JSONWriter()
-        writer.agentService(service, datacenter: api.cluster.identity.datacenter)
+        writer.agentService(service.row, datacenter: api.cluster.identity.datacenter)
         return (service, contentHash(writer.finish().readableBytesView))
     }
 
@@ -125,10 +125,11 @@ struct AgentServiceHandlers {
             }.with("X-Consul-Reason", reason)
         }
         try request.require(.read(.service, service.name))
-        let status = AggregatedStatus(state.checks(of: service))
+        let checks: [LogCheck] = state.checks(of: service)
+        let status = AggregatedStatus(checks)
         if request.wantsText { return self.text(status.httpStatus, status.rawValue) }
         return APIResponse.json(request, status: status.httpStatus) {
-            self.write(service, status, state, api, request.caller, &$0)
+            self.write(service, checks, state, api, request.caller, &$0)
         }.with("X-Consul-Reason", status.rawValue)
     }
 
@@ -143,25 +144,25 @@ struct AgentServiceHandlers {
             return APIResponse.json(request, status: 404) { writer in writer.array { _ in } }
                 .with("X-Consul-Reason", reason)
         }
-        let statuses = services.map { AggregatedStatus(state.checks(of: $0)) }
-        let worst = AggregatedStatus.worst(statuses)
+        let checks: [[LogCheck]] = services.map { state.checks(of: $0) }
+        let worst = AggregatedStatus.worst(checks.map { AggregatedStatus($0) })
         if request.wantsText { return self.text(worst.httpStatus, worst.rawValue) }
-        return APIResponse.json(request, status: worst.httpStatus) { writer in
-            writer.array(zip(services, statuses)) { self.write($1.0, $1.1, state, api, request.caller, &$0) }
+        return APIResponse.json(request, status: worst.httpStatus, capacity: services.count * 640) { writer in
+            writer.array(zip(services, checks)) { self.write($1.0, $1.1, state, api, request.caller, &$0) }
         }.with("X-Consul-Reason", worst.rawValue)
     }
 
     private func write(
-        _ service: LogService, _ status: AggregatedStatus, _ state: LocalState, _ api: HTTPAPI,
+        _ service: LogService, _ checks: [LogCheck], _ state: LocalState, _ api: HTTPAPI,
         _ caller: Caller, _ writer: inout JSONWriter
     ) {
         writer.object { writer in
-            writer.field("AggregatedStatus", status.rawValue)
-            writer.field("Service") { $0.agentService(service, datacenter: api.cluster.identity.datacenter) }
+            writer.field("AggregatedStatus", AggregatedStatus(checks).rawValue)
+            writer.field("Service") { $0.agentService(service.row, datacenter: api.cluster.identity.datacenter) }
             writer.key("Checks")
             // The checks of a hidden node still count for the status, because load balancers go by it.
             let seesNode = caller.permits(.read(.node, api.cluster.identity.nodeName))
-            writer.array(state.checks(of: service).filter { seesNode || !$0.serviceID.isEmpty }) { writer, check in
+            writer.array(checks.filter { seesNode || !$0.serviceID.isEmpty }) { writer, check in
                 // Consul leaves these fields empty only in this response.
                 var shown = check
                 (shown.type, shown.interval, shown.timeout) = ("", "", "")

@@ -53,13 +53,13 @@ struct AgentConnectHandlers {
     ) async throws(APIError) -> (Value, ReadHeaders) {
         let credentials = try self.mesh.requireCredentials()
         let options = try ReadOptions(request.query, api.settings)
-        let isHit = await credentials.isThere(service, after: options.index)
         let slot: Quota.Reservation = try api.startWaiting(request)
         defer { withExtendedLifetime(slot) {} }
         let time = options.index > 0 ? options.wait : api.settings.readTimeout
-        let work: @Sendable () async -> Result<(Value, UInt64), ClusterError> = {
+        let work: @Sendable () async -> Result<((Value, UInt64), Bool), ClusterError> = {
+            let isHit: Bool = await credentials.isThere(service, after: options.index)
             do throws(ClusterError) {
-                return .success(try await ask(credentials, options.index, time))
+                return .success((try await ask(credentials, options.index, time), isHit))
             } catch {
                 return .failure(error)
             }
@@ -68,7 +68,7 @@ struct AgentConnectHandlers {
         if request.connection?.ending == .closed || Task.isCancelled { throw .clientGone }
         switch result {
         case .failure(let error): throw APIError(error)
-        case .success(let (value, index)):
+        case .success(let ((value, index), isHit)):
             var mark = ReadHeaders(index: index, knownLeader: true, lastContact: .zero)
             mark.cache = .init(isHit: isHit, age: .zero)
             return (value, mark)

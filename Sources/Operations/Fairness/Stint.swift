@@ -6,8 +6,10 @@ import Units
 ///
 /// A lower priority would not do. Threads and programs inherit it, also those of the cooperative pool, and only root may raise it.
 public struct Stint: Sendable {
-    private let began: Instant = SystemClock.now()
-    private let usedBefore: Double = Self.timeOfThread()
+    private var began: Instant = SystemClock.now()
+    private var usedBefore: Double = Self.timeOfThread()
+    /// The short jobs since the CPU time was last read.
+    private var estimates: Int = 0
 
     /// In seconds. Shorter work holds nobody up.
     private static var shortest: Double { 0.0005 }
@@ -18,7 +20,27 @@ public struct Stint: Sendable {
     /// - Returns: the CPU time, in seconds.
     @discardableResult
     public func end(in lane: Lane) -> Double {
-        let used: Double = Self.timeOfThread() - self.usedBefore
+        self.end(in: lane, used: Self.timeOfThread() - self.usedBefore)
+    }
+
+    /// Runs one of many jobs of this thread as a stint of its own. Reading the CPU time is a system call, so most jobs below
+    /// 100 µs are charged by the wall clock.
+    /// - Returns: the CPU time, in seconds.
+    public mutating func run(in lane: Lane, _ job: () -> Void) -> Double {
+        self.began = SystemClock.now()
+        job()
+        let elapsed: Double = Double(SystemClock.now().since(self.began).rawValue) / 1e9
+        if elapsed < 100e-6, self.estimates < 16 {
+            self.estimates += 1
+            self.usedBefore += elapsed
+            return elapsed
+        }
+        let before: Double = exchange(&self.usedBefore, with: Self.timeOfThread())
+        self.estimates = 0
+        return self.end(in: lane, used: min(max(self.usedBefore - before, 0), elapsed))
+    }
+
+    private func end(in lane: Lane, used: Double) -> Double {
         if used < Self.shortest || lane.isVital { return used }
         let now: Instant = SystemClock.now()
         guard lane.account.slowedBy(at: now).map({ $0 != .rate }) == true else { return used }

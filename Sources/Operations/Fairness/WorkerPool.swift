@@ -137,12 +137,14 @@ public final class WorkerPool: Sendable {
     }
 
     private func work(_ inbox: Inbox<Turn>) {
+        var stint = Stint()
         while let given = inbox.take(timeout: .seconds(3600)) {
             var next: Turn? = given.first
             while let turn = next {
-                let stint = Stint()
-                turn.job.runSynchronously(on: turn.lane.asUnownedTaskExecutor())
-                next = self.finish(turn, seconds: stint.end(in: turn.lane), inbox)
+                let seconds: Double = stint.run(in: turn.lane) {
+                    turn.job.runSynchronously(on: turn.lane.asUnownedTaskExecutor())
+                }
+                next = self.finish(turn, seconds: seconds, inbox)
             }
         }
     }

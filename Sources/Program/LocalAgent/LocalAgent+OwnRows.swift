@@ -21,7 +21,7 @@ extension LocalAgent {
 
     /// - Parameter name: in ASCII lower case.
     private func commands(forService name: String, over view: Registry) -> [LogCommand] {
-        let (rows, state): (LocalRows, LocalState) = (self.rows, self.state())
+        let (rows, state): (LocalRows, LocalState) = (self.rows, self.currentState())
         var commands: [LogCommand] = []
         var statuses: [String: String] = [:]
         for instance in view.health(ofService: name).value

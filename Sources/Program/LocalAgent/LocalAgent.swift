@@ -4,6 +4,7 @@ import Diagnosis
 import HealthChecks
 import Logging
 import Protocol
+import Synchronization
 import Threads
 import Units
 
@@ -13,7 +14,9 @@ import Units
 /// `AgentCore` makes all decisions, and documents the guarantees. This actor passes events to it and carries out its directives. It
 /// contains the clock, the disk, the connection to the servers, the runners of the checks, and the waiting callers.
 public actor LocalAgent: LocalAgentAPI {
-    private var core: AgentCore
+    private var core: AgentCore { didSet { self.lastState.withLock { $0 = nil } } }
+    /// Lets readers skip this actor while the core is unchanged.
+    private let lastState: Mutex<LocalState?> = Mutex(nil)
     let settings: LocalAgentSettings
     let cluster: any NodeAPI
     private let catalog: any CatalogReader
@@ -285,7 +288,16 @@ public actor LocalAgent: LocalAgentAPI {
 
     // MARK: - State
 
-    public func state() -> LocalState { self.core.state }
+    public nonisolated func state() async -> LocalState {
+        if let state = self.lastState.withLock({ $0 }) { return state }
+        return await self.currentState()
+    }
+
+    func currentState() -> LocalState {
+        let state: LocalState = self.core.state
+        self.lastState.withLock { $0 = state }
+        return state
+    }
 
     /// The services, in the order of their ids.
     var localServices: [LocalService] { self.core.rows.sortedServices }

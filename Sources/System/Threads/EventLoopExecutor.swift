@@ -9,7 +9,7 @@ public final class EventLoopExecutor: TaskExecutor {
 
     public func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
-        self.loop.execute { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
+        self.loop.hop { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
     }
 }
 

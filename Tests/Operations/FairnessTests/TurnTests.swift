@@ -131,6 +131,14 @@ private func threadName() -> String {
         try await listener.close()
     }
 
+    @Test func aJobIsNotChargedForTheTimeWithoutAProcessor() {
+        let lane = Lane(account("sleeper"), route: "r")
+        var stint = Stint()
+        for _ in 0..<40 { _ = stint.run(in: lane) {} }
+        let charged = stint.run(in: lane) { usleep(200_000) }
+        #expect(charged < 0.05)
+    }
+
     @Test func aPauseNeedsCompetitionAndHasABound() {
         #expect(Stint.pause(used: 5, elapsed: 5) == 0)
         #expect(Stint.pause(used: 0.01, elapsed: 0.011) < Stint.pause(used: 0.01, elapsed: 0.02))
