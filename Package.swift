@@ -63,7 +63,7 @@ let modules: [Module] = [
     Module(path: "Migration/ConsulRecords", imports: ["JSON", "MessagePack"], tested: false),
     Module(path: "Base/Pattern"),
     Module(path: "Base/Filter", imports: ["Pattern"]),
-    Module(path: "Base/HCL", imports: ["JSON"], optimized: false),
+    Module(path: "Base/HCL", imports: ["JSON"]),
     Module(path: "Base/Protocol", imports: ["Units"], products: [protobuf], tested: false, skipsAccessChecks: true),
     Module(path: "Mesh/EnvoyProtocol", products: [protobuf], tested: false, optimized: false),
     Module(path: "Network/DNSCodec", imports: ["Units"]),
@@ -107,8 +107,7 @@ let modules: [Module] = [
     Module(path: "Testing/FaultDisk", imports: ["Storage", "CFaultVFS"], tested: false),
     Module(
         path: "Cluster/Certificates", imports: ["Cryptography", "Units", "TextFiles", "Protocol", "Files"],
-        testImports: ["Processes"],
-        optimized: false),
+        testImports: ["Processes"]),
     Module(
         path: "Network/Sockets", imports: ["Units", "TextFiles", "Certificates", "Files"],
         products: [nioCore, nioPosix, nioSSL, nioTLS]),
@@ -303,7 +302,7 @@ let modules: [Module] = [
             "Units", "TextFiles", "JSON", "Protocol", "Registry", "AccessPolicy", "Cryptography", "WebClient",
             "ClusterAPI", "Authentication", "LocalAgent", "HTTPAPI",
         ],
-        products: [nioCore, logging], testImports: ["APIFixtures"], optimized: false),
+        products: [nioCore, logging], testImports: ["APIFixtures"]),
     Module(
         path: "FrontEnds/AgentRoutes",
         imports: [
@@ -311,14 +310,14 @@ let modules: [Module] = [
             "ClusterAPI", "LocalAgent", "HTTPAPI", "CatalogFilters", "Certificates", "APIAnswers", "Threads",
             "Fairness",
         ],
-        products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"], optimized: false),
+        products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"]),
     Module(
         path: "FrontEnds/MeshRoutes",
         imports: [
             "Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Cryptography",
             "Certificates", "ClusterAPI", "MeshCA", "VaultCA", "LocalAgent", "HTTPAPI", "APIAnswers", "Threads",
         ],
-        products: [nioCore, nioSSL, logging], testImports: ["APIFixtures"], optimized: false),
+        products: [nioCore, nioSSL, logging], testImports: ["APIFixtures"]),
     Module(
         path: "FrontEnds/OperatorRoutes",
         imports: [
@@ -326,15 +325,13 @@ let modules: [Module] = [
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
             "Backups", "RestorePreview", "Admission", "APIAnswers",
         ],
-        products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"], optimized: false),
-    // Discovery runs through these all the time.
+        products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"]),
     Module(
         path: "FrontEnds/QueryRoutes",
         imports: [
             "Units", "JSON", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI", "Authentication",
             "LocalAgent", "HTTPAPI",
         ], products: [nioCore], testImports: ["APIFixtures", "Protocol"]),
-    // These read the whole catalog.
     Module(
         path: "FrontEnds/UIRoutes",
         imports: [

@@ -43,7 +43,7 @@ public struct HCLValue: Sendable, Equatable {
 
     /// The value of the field with exactly this name.
     public subscript(name: String) -> HCLValue? {
-        self.fields?.first { $0.name.utf8.elementsEqual(name.utf8) }?.value
+        self.fields?.first { $0.name.utf8.count == name.utf8.count && $0.name.utf8.elementsEqual(name.utf8) }?.value
     }
 
     /// The type's name for users.

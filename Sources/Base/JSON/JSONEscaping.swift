@@ -40,6 +40,12 @@ extension OutputBuffer {
         var plainFrom = 0
         var position = 0
         while position < bytes.count {
+            if bytes.count - position >= 8,
+                isPlain(UnsafeRawBufferPointer(bytes).loadUnaligned(fromByteOffset: position, as: UInt64.self))
+            {
+                position += 8
+                continue
+            }
             let byte = bytes[position]
             // No kind escapes these.
             if byte >= 0x20, byte < 0x7F, byte != 0x22, byte != 0x5C, byte != 0x3C, byte != 0x3E, byte != 0x26 {
@@ -74,6 +80,17 @@ extension OutputBuffer {
             for digit in 0..<4 { place[digit] = digits[Int(scalar) >> (12 - 4 * digit) & 15] }
         }
     }
+}
+
+/// True if no kind escapes any of the eight bytes.
+@inline(__always)
+private func isPlain(_ word: UInt64) -> Bool {
+    let ones: UInt64 = 0x0101_0101_0101_0101
+    // Each term sets the highest bit of some byte if it finds one: from 0x7F on, below 0x20, or equal to `byte`.
+    func marking(_ byte: UInt64) -> UInt64 { (word ^ (ones &* byte)) &- ones }
+    let outside: UInt64 = word | (word &+ ones) | (word &- ones &* 0x20)
+    let special: UInt64 = marking(0x22) | marking(0x5C) | marking(0x3C) | marking(0x3E) | marking(0x26)
+    return (outside | special) & (ones << 7) == 0
 }
 
 /// Decodes a valid UTF-8 sequence.

@@ -5,20 +5,31 @@ public enum RFC3339 {
     private static let second: UInt64 = 1_000_000_000
 
     /// Formats seconds since 1970 like `2026-11-24T07:08:10Z`.
-    public static func format(second: Int) -> String { self.format(second: second, fraction: "") }
+    public static func format(second: Int) -> String { self.format(second: second, fraction: 0, digits: 0) }
 
     /// - Parameters:
     ///   - time: in nanoseconds since 1970.
     ///   - digits: how many of the nine decimal places to show. Nil shows all but the zeros at the end, like Go.
     public static func format(_ time: UInt64, digits: Int? = nil) -> String {
-        let places = Int(time % Self.second).padded(to: 9)
-        let count = digits ?? 9 - places.utf8.reversed().prefix { $0 == UInt8(ascii: "0") }.count
-        return self.format(second: Int(time / Self.second), fraction: count > 0 ? ".\(places.prefix(count))" : "")
+        var (fraction, count): (Int, Int) = (Int(time % Self.second), 9)
+        while count > max(digits ?? 0, 0), digits != nil || fraction % 10 == 0 {
+            (fraction, count) = (fraction / 10, count - 1)
+        }
+        return self.format(second: Int(time / Self.second), fraction: fraction, digits: count)
     }
 
-    private static func format(second: Int, fraction: String) -> String {
+    private static func format(second: Int, fraction: Int, digits: Int) -> String {
         let time = CivilTime(secondsSince1970: second)
-        return "\(time.dateText)T\(time.clockText)\(fraction)Z"
+        var output = OutputBuffer(capacity: 32)
+        output.write(text: time.year.padded(to: 4))
+        output.write("-", time.month)
+        output.write("-", time.day)
+        output.write("T", time.hour)
+        output.write(":", time.minute)
+        output.write(":", time.second)
+        if digits > 0 { output.write(".", fraction, digits: digits) }
+        output.write(UInt8(ascii: "Z"))
+        return output.withBytes { String(decoding: $0, as: UTF8.self) }
     }
 
     /// The time in nanoseconds since 1970. Nil for invalid text, and for times before 1970 and after 2500.
@@ -59,6 +70,17 @@ public enum RFC3339 {
         case UInt8(ascii: "+"): return hours * 3600 + minutes * 60
         case UInt8(ascii: "-"): return -(hours * 3600 + minutes * 60)
         default: return nil
+        }
+    }
+}
+
+extension OutputBuffer {
+    fileprivate mutating func write(_ separator: Unicode.Scalar, _ number: Int, digits: Int = 2) {
+        let place: UnsafeMutablePointer<UInt8> = self.room(for: digits + 1)
+        place[0] = UInt8(ascii: separator)
+        var rest: UInt = number.magnitude
+        for digit in (1...digits).reversed() {
+            (place[digit], rest) = (UInt8(ascii: "0") + UInt8(rest % 10), rest / 10)
         }
     }
 }

@@ -93,6 +93,12 @@ public struct ConfigEntry: Sendable, Equatable {
 
     /// Nil for a body that this version can't read.
     public init?(_ document: Document) {
+        let decoded: ConfigEntry? = DecodedDocuments.value(of: [document]) { ConfigEntry(decoding: document) }
+        guard let decoded else { return nil }
+        self = decoded
+    }
+
+    private init?(decoding document: Document) {
         var limits = HCLDocument.Limits()
         // Earlier versions have stored whatever a request can have: 128 levels, and the lists around single values.
         limits.depth = 160

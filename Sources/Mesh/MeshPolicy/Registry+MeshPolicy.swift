@@ -15,14 +15,15 @@ extension ViewTopic {
 extension Registry {
     /// Who may talk to a service. Only changes that affect this destination wake a waiter.
     public func rules(toward destination: String, fallback: Intention.Action) -> Answer<DestinationRules> {
-        let found = self.intentions(toward: destination)
+        let found: Answer<[Document]> = self.intentionDocuments(toward: destination)
         let mesh = self.meshSettings()
+        var rules: DestinationRules = DecodedDocuments.value(of: found.value) {
+            DestinationRules(intentions: found.value.enforcedIntentions.firstOfEachSource, fallback: .deny)
+        }
+        rules.fallback = fallback
         // `found` has the index and the watch of this entry.
-        let own = self.configEntry(.serviceIntentions, destination).value
-        let rules = DestinationRules(
-            intentions: found.value.firstOfEachSource, fallback: fallback,
-            token: own.flatMap { TokenRequirement($0.fields) },
-            normalization: mesh.value.normalization)
+        rules.token = self.configEntry(.serviceIntentions, destination).value.flatMap { TokenRequirement($0.fields) }
+        rules.normalization = mesh.value.normalization
         return Answer(value: rules, index: max(found.index, mesh.index), watch: found.watch + mesh.watch)
     }
 
@@ -37,18 +38,15 @@ extension Registry {
     /// All intentions whose destination is this service or `*`, in order of evaluation. Includes those that never apply
     /// because another one for the same source comes first.
     public func intentions(toward destination: String) -> Answer<[Intention]> {
+        self.intentionDocuments(toward: destination).map(\.enforcedIntentions)
+    }
+
+    private func intentionDocuments(toward destination: String) -> Answer<[Document]> {
         let names = destination == Intention.anyone ? [destination] : [destination, Intention.anyone]
         let kind = ConfigEntry.Kind.serviceIntentions.rawValue
-        let entries = names.map { name in
-            self.document(kind, namedExactly: ConfigEntry.documentName(name)).map { document -> [Intention] in
-                guard let document else { return [] }
-                // It is unknown whom an unreadable entry would deny, so deny everyone.
-                return ConfigEntry(document)?.intentions
-                    ?? [Intention(source: Intention.anyone, destination: name, rule: .action(.deny))]
-            }
-        }
+        let entries = names.map { self.document(kind, namedExactly: ConfigEntry.documentName($0)) }
         return Answer(
-            value: entries.flatMap(\.value).sorted(by: Intention.isAskedBefore),
+            value: entries.compactMap(\.value),
             index: entries.map(\.index).max() ?? 0, watch: entries.flatMap(\.watch))
     }
 
@@ -64,8 +62,8 @@ extension Registry {
 
     /// All intentions, in order of evaluation.
     public func intentions() -> Answer<[Intention]> {
-        self.configEntries(.serviceIntentions).map { entries in
-            entries.flatMap(\.intentions).sorted(by: Intention.isAskedBefore)
+        self.documents(ConfigEntry.Kind.serviceIntentions.rawValue).map { documents in
+            documents.flatMap { $0.intentions ?? [] }.sorted(by: Intention.isAskedBefore)
         }
     }
 
@@ -126,5 +124,22 @@ extension Intention {
         intention.source = self.source.asciiLowercased
         intention.destination = self.destination.asciiLowercased
         return intention
+    }
+}
+
+extension Document {
+    /// In order of evaluation. Nil for an entry that this version can't read.
+    fileprivate var intentions: [Intention]? {
+        DecodedDocuments.value(of: [self]) { ConfigEntry(self)?.intentions.sorted(by: Intention.isAskedBefore) }
+    }
+}
+
+extension [Document] {
+    /// In order of evaluation. It is unknown whom an unreadable entry would deny, so it denies everyone.
+    fileprivate var enforcedIntentions: [Intention] {
+        self.flatMap {
+            $0.intentions ?? [Intention(source: Intention.anyone, destination: $0.name, rule: .action(.deny))]
+        }
+        .sorted(by: Intention.isAskedBefore)
     }
 }

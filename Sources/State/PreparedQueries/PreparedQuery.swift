@@ -134,7 +134,7 @@ extension PreparedQuery {
 
     /// Nil for a body that this version can't read.
     public init?(_ document: Document) {
-        guard let query = try? JSONDecoder().decode(PreparedQuery.self, from: Data(document.body)) else { return nil }
+        guard let query = document.decoded(as: Self.self) else { return nil }
         self = query
         self.id = document.name
         switch document.owner {

@@ -66,7 +66,8 @@ extension Coordinate {
     /// Reads what `json` writes; nil for any other input.
     init?(json: [UInt8]) {
         var (names, numbers): ([String], [Double]) = ([], [])
-        for word in json.split(whereSeparator: { "{}[]\":,".utf8.contains($0) }) {
+        let separators: [UInt8] = Array("{}[]\":,".utf8)
+        for word in json.split(whereSeparator: { separators.contains($0) }) {
             let text = String(decoding: word, as: UTF8.self)
             if let number = Double(text) { numbers.append(number) } else { names.append(text) }
         }

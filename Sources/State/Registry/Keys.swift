@@ -7,14 +7,20 @@ struct CompositeKey {
 
     /// Appends the part with ASCII capitals changed to lower case. Other characters stay as they are.
     mutating func folded(_ part: String) {
-        self.reserve(for: part)
-        for byte in part.utf8 { self.append(foldedASCII(byte)) }
-        self.close()
+        let start: Int = self.bytes.count
+        self.exact(part)
+        self.bytes.withUnsafeMutableBufferPointer { bytes in
+            for place in start..<bytes.count { bytes[place] = foldedASCII(bytes[place]) }
+        }
     }
 
     mutating func exact(_ part: String) {
         self.reserve(for: part)
-        for byte in part.utf8 { self.append(byte) }
+        var part: String = part
+        part.withUTF8 { bytes in
+            if !bytes.contains(0) { return self.bytes.append(contentsOf: bytes) }
+            for byte in bytes { self.append(byte) }
+        }
         self.close()
     }
 
@@ -49,7 +55,7 @@ func foldedASCII(_ byte: UInt8) -> UInt8 {
 
 /// The name with ASCII capitals changed to lower case: the lookup key of nodes and services.
 func foldedKey(_ name: String) -> ByteKey {
-    ByteKey(name.utf8.map(foldedASCII))
+    ByteKey(name.asciiLowercased)
 }
 
 func sameFolded(_ left: String, _ right: String) -> Bool {

@@ -171,7 +171,7 @@ extension Registry {
         _ write: KVWrite, session: String, lockIndex: UInt64, over existing: KVEntry?, _ context: inout ApplyContext
     ) -> KVEntry {
         if let existing, existing.flags == write.flags, existing.lockIndex == lockIndex, existing.session == session,
-            existing.value == write.value
+            ByteKey(existing.value) == ByteKey(write.value)
         {
             return existing
         }

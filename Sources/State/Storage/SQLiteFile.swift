@@ -239,8 +239,8 @@ final class SQLiteStatement {
 
     private func bind(_ position: CInt, utf8 bytes: UnsafeRawBufferPointer) {
         bytes.withMemoryRebound(to: CChar.self) {
-            // An empty buffer may have no base address, and a null pointer would bind NULL.
-            if let base = $0.baseAddress {
+            // A null pointer would bind NULL, and SQLite allocates even for the copy of an empty text.
+            if let base = $0.baseAddress, !$0.isEmpty {
                 _ = sqlite3_bind_text64(
                     self.handle, position, base, UInt64($0.count), Self.transient, UInt8(SQLITE_UTF8))
             } else {

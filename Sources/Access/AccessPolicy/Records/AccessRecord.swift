@@ -26,7 +26,7 @@ extension AccessRecord {
 
     /// Nil for a body that this version can't read.
     public init?(_ document: Document) {
-        guard let record = try? JSONDecoder().decode(Self.self, from: Data(document.body)) else { return nil }
+        guard let record = document.decoded(as: Self.self) else { return nil }
         self = record
         self.id = document.name
         self.adopt(alias: document.alias)

@@ -31,7 +31,7 @@ public struct AutopilotSettings: Sendable, Equatable, Codable {
     /// Returns the current settings and their document. The document is nil before the first leader has written it.
     public static func stored(in registry: Registry) -> (settings: AutopilotSettings, document: Document?) {
         let document = registry.document(Self.kind, Self.name).value
-        let settings = document.flatMap { try? JSONDecoder().decode(Self.self, from: Data($0.body)) }
+        let settings = document.flatMap { $0.decoded(as: Self.self) }
         return (settings ?? AutopilotSettings(), document)
     }
 

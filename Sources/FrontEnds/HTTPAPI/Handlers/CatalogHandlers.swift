@@ -200,7 +200,7 @@ enum CatalogHandlers {
         }
         let isPlain = meta.isEmpty && filter == nil
         let index: @Sendable (Registry) -> UInt64 = { isPlain ? $0.servicesIndex : $0.servicesAndNodesIndex }
-        return try await api.readCached(request, index: index, query) { services, mark in
+        return try await api.readCached(request, isForEachCaller: true, index: index, query) { services, mark in
             .json(request, mark: mark, capacity: services.count * 48) { writer in
                 writer.object { writer in
                     for service in services {

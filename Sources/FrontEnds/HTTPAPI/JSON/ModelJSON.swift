@@ -204,7 +204,7 @@ extension JSONWriter {
             writer.field("Timeout", check.timeout)
             writer.field("ExposedPort", 0)
             writer.key("Definition")
-            writer.raw(json: check.definitionJSON.isEmpty ? Array("{}".utf8) : check.definitionJSON)
+            writer.raw(json: check.definitionJSON.isEmpty ? noFields : check.definitionJSON)
             writer.indexes(check.createIndex, check.modifyIndex)
         }
     }

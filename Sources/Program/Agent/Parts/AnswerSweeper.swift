@@ -1,6 +1,7 @@
 import ClusterAPI
 import Fairness
 import HTTPAPI
+import Registry
 import Units
 
 /// Frees the cached answers of HTTP and DNS that nobody asks for, and the accounts of callers that have gone.
@@ -21,6 +22,7 @@ struct AnswerSweeper {
             last = SystemClock.now()
             self.http.removeUnusedAnswers()
             self.names.removeUnusedAnswers()
+            DecodedDocuments.removeUnused()
         }
     }
 }

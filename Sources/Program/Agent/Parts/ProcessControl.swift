@@ -69,7 +69,7 @@ final class ProcessControl: ProcessControlAPI, NodePart {
                 }
                 continue
             }
-            let service = registry.nodeServices(node.name).value?.services.first { $0.id == "consul" }
+            let service = registry.instance("consul", onNode: node.name).flatMap { $0.id == "consul" ? $0 : nil }
             if wide, service == nil { continue }
             members.append(
                 self.member(

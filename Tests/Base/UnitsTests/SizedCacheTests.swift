@@ -1,5 +1,5 @@
-import ClusterAPI
 import Testing
+import Units
 
 struct SizedCacheTests {
     @Test func aFloodOfKeysThatComeOnceLeavesTheOnesInUse() {
