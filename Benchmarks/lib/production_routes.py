@@ -1,4 +1,4 @@
-"""The requests of `Benchmarks/production routes`, and the state that they need."""
+"""The requests of `Benchmarks/production routes`, and the state that they need. It imports from cluster/lib."""
 
 import base64
 import dataclasses
