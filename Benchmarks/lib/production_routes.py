@@ -1,10 +1,13 @@
-"""The requests of `Benchmarks/production routes`, and the state that they need. It imports from cluster/lib."""
+"""The requests of `Benchmarks/production routes`, and the state that they need."""
 
 import base64
 import dataclasses
 import json
+import pathlib
+import sys
 from collections.abc import Iterator
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "cluster/lib"))
 from harness import Node, Token
 
 MANY: int = 50
