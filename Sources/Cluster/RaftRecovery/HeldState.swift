@@ -9,15 +9,18 @@ import Units
 public struct HeldState: Sendable {
     private let registry: Registry
     private let entries: [Entry]
+    /// The configuration in effect before `entries`.
+    private let appliedConfiguration: Configuration
     /// Nil if nothing of the log can be read.
     let configuration: Configuration?
     let lastIndex: LogIndex
-    let term: Term
+    public let term: Term
 
     /// Makes the state from what was found on the disk.
-    init(_ found: Recovery) {
+    public init(_ found: Recovery) {
         let restored: RestoredState = found.restored
         (self.registry, self.entries) = (found.registry ?? Registry(), restored.tail)
+        self.appliedConfiguration = restored.snapshot?.configuration ?? .empty
         self.configuration = restored.newestConfiguration
         (self.lastIndex, self.term) = (restored.lastIndex, max(restored.hardState.term, restored.lastTerm))
     }
@@ -27,16 +30,24 @@ public struct HeldState: Sendable {
     public init?(_ replica: Replica) {
         guard let entries = replica.raft.entries(after: replica.registry.appliedIndex) else { return nil }
         (self.registry, self.entries) = (replica.registry, entries)
+        self.appliedConfiguration = replica.raft.configuration(at: replica.registry.appliedIndex).0
         self.configuration = replica.raft.configuration.isEmpty ? nil : replica.raft.configuration
         (self.lastIndex, self.term) = (replica.raft.lastIndex, replica.raft.term)
     }
 
     /// Entries that are not known to be committed count, too: a lost leader may have acknowledged them.
-    func applyingAll() throws -> Registry {
+    /// - Parameter survivor: the server that goes on, even if its removal was under way.
+    public func applyingAll(for survivor: NodeID) throws -> Registry {
+        var configuration: Configuration = self.appliedConfiguration
         var registry: Registry = self.registry
         for entry in self.entries where entry.index > registry.appliedIndex {
             switch entry.payload {
-            case .noop, .configuration: registry.applyEmpty(at: entry.index, term: entry.term)
+            case .noop: registry.applyEmpty(at: entry.index, term: entry.term)
+            case .configuration(let next):
+                let removed: [Member] = configuration.members(removedBy: next).filter { $0.id != survivor }
+                registry.applyConfiguration(
+                    removing: removed.map { ($0.id, $0.name) }, at: entry.index, term: entry.term)
+                configuration = next
             case .command(let bytes):
                 let envelope: LogEnvelope = try bytes.withUnsafeBytes { try LogEnvelope(wire: $0) }
                 _ = try registry.apply(envelope, at: entry.index, term: entry.term)

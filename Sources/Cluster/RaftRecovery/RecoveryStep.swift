@@ -99,7 +99,7 @@ public struct RecoveryStep: Sendable {
             index: index, former: former, invited: invited)
 
         let term = max(held.term, found.restored.hardState.term).next
-        var registry = try held.applyingAll()
+        var registry = try held.applyingAll(for: me.id)
         // Such a document counts only if it is newer than the history. Without it, there would be a second owner of the data.
         let owners = registry.documents("migration").value.filter { $0.modifyIndex > registry.restoreIndex }
         registry.beginHistory(

@@ -43,6 +43,14 @@ public struct Configuration: Sendable, Equatable {
         return members.sorted { $0.id < $1.id }
     }
 
+    /// The members that `next` lacks, except those replaced under the same name and address: their disks may only be late.
+    public func members(removedBy next: Configuration) -> [Member] {
+        let present: [Member] = next.allMembers
+        return self.allMembers.filter { old in
+            !next.contains(old.id) && !present.contains { $0.name == old.name && $0.address == old.address }
+        }
+    }
+
     public func isVoter(_ id: NodeID) -> Bool {
         self.voters.contains { $0.id == id } || (self.outgoing ?? []).contains { $0.id == id }
     }

@@ -37,6 +37,11 @@ import Testing
         #expect(Simulation.run(seed: 96_000_480, level: 4).outcome == .vacuous("no past has a quorum"))
     }
 
+    /// Each past has acknowledged writes and two of its five voters. One server never hears the other past's leader.
+    @Test func theOperatorRecoversAClusterThatIsDividedEvenly() {
+        #expect(Simulation.run(seed: 99_000_563, level: 4).outcome == .pass)
+    }
+
     @Test func aSeedPlaysTheSameTwice() {
         for seed in scaled(seeds: UInt64(1)...4) {
             #expect(Simulation.run(seed: seed, level: 4).traceHash == Simulation.run(seed: seed, level: 4).traceHash)

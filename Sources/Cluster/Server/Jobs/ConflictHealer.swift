@@ -27,7 +27,8 @@ struct ConflictHealer<Ports: MemberPorts>: RepeatedJob {
             self.server.logger.error(
                 """
                 the leader lacks writes that this server has committed: the disk of another server was rolled back. This server \
-                serves nothing until a quorum continues one of the two logs. Start all servers that are down
+                serves nothing until a quorum continues one of the two logs. Start all servers that are down. If that brings \
+                no lasting leader, stop all servers, and run serai operator raft recover on the one whose writes you keep
                 """, metadata: ["leader": "\(conflict.leader)", "entries": "\(conflict.entries)"])
         case (_?, let conflict?):
             guard conflict == known, await self.hasQuorum(conflict.leader),
@@ -78,6 +79,7 @@ struct ConflictHealer<Ports: MemberPorts>: RepeatedJob {
     }
 
     /// A voter may have been replaced since `configuration`. Its successor then answers for it, under the same name and address.
+    /// Its index compares with this log, because `GenerationGate` lets no server of another generation answer.
     private func surveyVoters(of configuration: Configuration) async -> [Survivor] {
         let servers: [Survivor] = await self.server.surveyOthers().servers
         let voters: [Survivor] = servers.filter { configuration.isVoter(NodeID($0.id)) }

@@ -95,7 +95,7 @@ final class ReplicaNode: SimulatedNode {
         return settings
     }
 
-    private var storageSettings: StorageSettings {
+    var storageSettings: StorageSettings {
         var settings = StorageSettings()
         settings.checkpointPages = self.world.options.checkpointPages
         settings.reserveBytes = .kibibytes(256)

@@ -145,6 +145,27 @@ final class PastChecks {
         return self.hasGoneBack && (servers.allSatisfy { $0.conflict != nil } || servers.allSatisfy(lacksQuorum))
     }
 
+    /// True if committed entries contradict each other, and no server has a quorum of voters that could follow its log.
+    var isDivided: Bool {
+        let logs: [(id: NodeID, raft: RaftNode)] = self.world.nodes.compactMap { node in
+            guard let raft = (node as? ReplicaNode)?.replica?.raft else { return nil }
+            return (node.id, raft)
+        }
+        guard self.hasGoneBack, logs.count == self.world.nodes.count else { return false }
+        var hasOpponents: Bool = false
+        for (_, own) in logs where !own.configuration.isEmpty {
+            let side: [NodeID] = logs.filter { !$0.raft.isContradicted(by: own) }.map { $0.id }
+            func hasQuorum(_ voters: [Member]) -> Bool {
+                let following: Int = voters.count { side.contains($0.id) }
+                return 2 * following > voters.count
+            }
+            let voters: [Member] = own.configuration.voters
+            if hasQuorum(voters), hasQuorum(own.configuration.outgoing ?? voters) { return false }
+            if side.count < logs.count { hasOpponents = true }
+        }
+        return hasOpponents
+    }
+
     /// Why the cluster has not settled. Nil if all servers are voters that serve one state, and their jobs have done their work.
     var unsettled: String? {
         guard let leader = self.world.leader.map({ self.world.nodes[$0] }) else { return "no leader" }

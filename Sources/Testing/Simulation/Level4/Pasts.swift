@@ -6,9 +6,11 @@ import NodeParts
 import Protocol
 import Raft
 import RaftInvariants
+import RaftRecovery
 import Registry
 import Replica
 import Server
+import Storage
 import SwiftProtobuf
 import Units
 
@@ -135,6 +137,41 @@ final class Pasts: @unchecked Sendable {
             self.checks.noteOtherDisk(at: node.slot, isFromThePast: false)
             self.world.scheduleRestart(node.slot, after: Self.second / 10)
         }
+    }
+
+    /// Follows the advice of a server with a conflict: stops all servers, recovers that one, and lets the others join.
+    /// - Returns: false if no server gives that advice, or the cluster should heal by itself.
+    func chooseAPast() -> Bool {
+        guard self.checks.isDivided, let chosen = self.nodes.first(where: { $0.server?.conflict != nil }) else {
+            return false
+        }
+        self.world.record(.fault, slot: chosen.slot, note: "the operator recovers it")
+        for node in self.nodes { node.crash() }
+        chosen.expectingNoTrouble("recovering") { try self.recover(chosen) }
+        self.world.scheduleRestart(chosen.slot, after: Self.bootTime)
+        for node in self.nodes where node.slot != chosen.slot { self.startEmpty(node) }
+        return true
+    }
+
+    /// Like `RecoveryStep`, but without a generation, because simulated servers have no certificates.
+    private func recover(_ node: ReplicaNode) throws {
+        let snapshots = try SnapshotStore(directory: "\(ReplicaNode.directory)/snapshots", fileSystem: node.disk)
+        func readLog() throws -> HeldState {
+            let log = try LogStorage(
+                directory: ReplicaNode.directory, settings: node.storageSettings, fileSystem: node.disk)
+            let held = HeldState(try log.recover(snapshots: snapshots))
+            try log.liftQuarantine()
+            return held
+        }
+        let held: HeldState = try readLog()
+        var registry: Registry = try held.applyingAll(for: node.id)
+        let index = LogIndex(registry.appliedIndex.rawValue + RecoveryStep.indexGap)
+        registry.applyEmpty(at: index, term: held.term.next)
+        _ = try snapshots.write(
+            registry, index: index, term: held.term.next,
+            configuration: Configuration(voters: [self.world.member(node.slot)]),
+            configurationIndex: index, chain: [UInt8](repeating: 1, count: 16))
+        _ = try readLog()
     }
 
     // MARK: - Faults

@@ -9,6 +9,12 @@ extension Simulation {
         world.begin()
         world.run(to: world.options.safetyPhase)
         if world.invariants.finding == nil { world.heal() }
+        let outcome: Outcome = Self.settle(pasts, in: world)
+        guard case .liveness = outcome, pasts.chooseAPast() else { return outcome }
+        return Self.settle(pasts, in: world, isRecovered: true)
+    }
+
+    private static func settle(_ pasts: Pasts, in world: World, isRecovered: Bool = false) -> Outcome {
         let writes: Int = world.tally.writes + Self.writesFloor
         for _ in 0..<120 where world.invariants.finding == nil {
             if world.tally.writes >= writes, pasts.checks.unsettled == nil {
@@ -18,9 +24,11 @@ extension Simulation {
             world.run(to: world.now + SwarmOptions.second)
         }
         if let finding = world.invariants.finding { return .safety(finding) }
-        if pasts.checks.needsRecovery { return .vacuous("no past has a quorum") }
+        if !isRecovered, pasts.checks.needsRecovery { return .vacuous("no past has a quorum") }
         let reason: String = pasts.checks.unsettled ?? "too few writes"
-        return .liveness(Finding("I39", "120 s after the heal, \(reason): \(Self.describe(world))", time: world.now))
+        let start: String = isRecovered ? "recovery" : "heal"
+        return .liveness(
+            Finding("I39", "120 s after the \(start), \(reason): \(Self.describe(world))", time: world.now))
     }
 }
 
