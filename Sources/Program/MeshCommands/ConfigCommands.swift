@@ -39,6 +39,19 @@ public struct EntryName {
     }
 }
 
+/// The fields of a sidecar that make it take TCP connections for an HTTP service.
+private struct ProxyPorts: Decodable, Sendable {
+    struct Port: Decodable, Sendable {}
+    struct Settings: Decodable, Sendable { var `protocol`: String? }
+
+    var LocalServicePorts: [Port]?
+    var Config: Settings?
+
+    var passesBytes: Bool {
+        self.LocalServicePorts?.isEmpty == false || self.Config?.protocol?.asciiLowercased == "tcp"
+    }
+}
+
 extension APIClient {
     /// The warnings about connections that a write or deletion will close. That request reports its own errors.
     fileprivate func interruptions(of name: EntryName, becoming new: ConfigEntry?) async -> [String] {
@@ -54,12 +67,25 @@ extension APIClient {
             return ["the old entry could not be read, so it is unknown whether this change closes open connections"]
         }
         let found: [String] = ConfigEntry.interruptions(from: old, to: new)
-        if kind == .serviceIntentions, !found.isEmpty, await self.speaksHTTP(name.name) { return [] }
-        return found
+        return kind == .serviceIntentions && !found.isEmpty ? await self.revocationWarnings(name.name) : found
+    }
+
+    /// Empty only if the service is known to get nothing but HTTP requests.
+    func revocationWarnings(_ service: String) async -> [String] {
+        guard await self.speaksHTTP(service) else { return [ConfigEntry.revocationWarning] }
+        if let reply = try? await self.send(
+            .GET, "/v1/health/connect/" + PercentEncoding.of(service), timeout: .seconds(5)),
+            reply.headers["x-consul-results-filtered-by-acls"] != "true",
+            let rows = try? reply.decoded([InstanceRow<ProxyPorts>].self),
+            !rows.contains(where: { $0.Service.Proxy?.passesBytes == true })
+        {
+            return []
+        }
+        return ["at named ports and other TCP ports, this change also closes the open connections of allowed callers"]
     }
 
     /// False if the protocol can't be read.
-    func speaksHTTP(_ service: String) async -> Bool {
+    private func speaksHTTP(_ service: String) async -> Bool {
         guard service != Intention.anyone,
             let reply = try? await self.send(
                 .GET, "/v1/discovery-chain/" + PercentEncoding.of(service), timeout: .seconds(5)),

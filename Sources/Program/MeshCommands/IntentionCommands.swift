@@ -4,7 +4,6 @@ import ArgumentParser
 import Files
 import FoundationEssentials
 import JSON
-import MeshPolicy
 import Terminal
 import Units
 
@@ -79,6 +78,12 @@ enum IntentionPath {
     }
 }
 
+extension APIClient {
+    fileprivate func warnOfRevocation(at service: String) async {
+        for warning in await self.revocationWarnings(service) { Output.error("Warning: \(service): \(warning)") }
+    }
+}
+
 struct IntentionCreate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Allows or denies connections from one service to another")
@@ -108,7 +113,10 @@ struct IntentionCreate: AsyncParsableCommand {
                 if existing.status == 200 {
                     _ = try await client.demand(
                         .PUT, IntentionPath.exact, query: pair, body: Array(body), failing: failing)
-                    // Like Consul, this prints nothing, because the intention was replaced and not created.
+                    if intention.Action == "deny", (try? existing.decoded(IntentionRow.self))?.Action != "deny" {
+                        await client.warnOfRevocation(at: intention.DestinationName)
+                    }
+                    // Like Consul, this prints no result, because the intention was replaced and not created.
                     continue
                 }
             }
@@ -118,6 +126,7 @@ struct IntentionCreate: AsyncParsableCommand {
                 throw CommandFailure("\(failure)\nAdd -replace to replace this intention.")
             }
             self.api.showStep("Created: \(intention.text)")
+            if intention.Action == "deny" { await client.warnOfRevocation(at: intention.DestinationName) }
         }
         self.api.showAllDone()
     }
@@ -167,7 +176,7 @@ struct IntentionDelete: AsyncParsableCommand {
 
     func run() async throws {
         let client = try self.api.client()
-        let old: IntentionRow = try await IntentionPath.find(self.arguments, client).decoded(IntentionRow.self)
+        let found: AgentReply = try await IntentionPath.find(self.arguments, client)
         let failing = "Error deleting the intention"
         if self.arguments.count == 1 {
             _ = try await client.demand(
@@ -177,9 +186,12 @@ struct IntentionDelete: AsyncParsableCommand {
                 .DELETE, IntentionPath.exact, query: IntentionPath.query(self.arguments), failing: failing)
         }
         self.api.showDone("Intention deleted.")
-        if old.Action == "allow", await !client.speaksHTTP(old.DestinationName) {
-            Output.error("Warning: \(old.DestinationName): \(ConfigEntry.revocationWarning)")
+        guard let old = try? found.decoded(IntentionRow.self) else {
+            return Output.error(
+                "Warning: the old intention could not be read, so it is unknown whether this change closes open connections"
+            )
         }
+        if old.Action == "allow" { await client.warnOfRevocation(at: old.DestinationName) }
     }
 }
 
