@@ -1,15 +1,19 @@
-# takes: 30 s
-# needs: envoy, envoy 1.36.4
+# takes: 70 s
+# needs: envoy, envoy 1.36.4, grpcio 1.86.1
 """A new check also holds on open connections, and commands say when connections close."""
 
 import contextlib
 import json
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 
+import grpc
 import pytest
-from harness import PRODUCTION, SERAI, Connection, Envoy, eventually, find_envoy, free_port, run
+from harness import PRODUCTION, SERAI, Connection, Envoy, eventually, find_envoy, free_port, request, run
+from harness.workloads import Handler
 
 SETTING = PRODUCTION.sized(servers=1, agents=1)
+HEADER = "x-serai-outdated-connection"
 DEFAULTS = {"Kind": "service-defaults", "Name": "api", "Protocol": "http"}
 
 
@@ -20,6 +24,10 @@ def with_long_drain(mesh, instance, version):
     words += ["--drain-time-s", 600, "--drain-strategy", "gradual"]
     process = mesh.spawn("envoy", words, node.environment(instance.token))
     return Envoy(node, f"{instance.id}-sidecar-proxy", process, admin)
+
+
+def spiffe_id(instance):
+    return instance.node.get(f"/v1/agent/connect/ca/leaf/{instance.name}", token=instance.token)["ServiceURI"]
 
 
 @pytest.mark.parametrize("version", ["", "1.36.4"])
@@ -43,7 +51,8 @@ def test_no_request_on_an_open_connection_bypasses_a_new_check(mesh, version):
         mesh.write({**DEFAULTS, "EnvoyExtensions": [{"Name": "builtin/ext-authz", "Arguments": {"Config": config}}]})
         eventually(lambda: envoy.stat("total_filter_chains_draining"))
         eventually(refuses)
-        assert links[0].ask("/secret").status == 421
+        refusal = links[0].ask("/secret")
+        assert (refusal.status, refusal.headers[HEADER]) == (421, spiffe_id(web))
         # The caller's sidecar repeats the request on a new connection.
         assert web.call("api", "/secret").status == 401
         assert web.call("api").ok
@@ -74,23 +83,92 @@ def test_a_chain_that_the_agent_has_forgotten_is_drained(mesh):
     web.reaches("api")
 
 
-def test_the_421_of_a_service_is_not_retried(mesh):
-    mesh.write(DEFAULTS)
+@pytest.mark.parametrize("version", ["", "1.36.4"])
+def test_a_refused_grpc_call_is_repeated(mesh, version):
+    seen = []
+    methods = {"Echo": grpc.unary_unary_rpc_method_handler(lambda word, _: seen.append(word) or word)}
+    server = grpc.server(ThreadPoolExecutor(2), handlers=[grpc.method_handlers_generic_handler("test.Talk", methods)])
+    port = server.add_insecure_port(f"127.0.0.1:{free_port()}")
+    mesh.write({**DEFAULTS, "Protocol": "grpc"})
     mesh.allow("web", "api")
-    api = mesh.service("api", respond=lambda one: (421, "no") if one.path == "/order" else "yes")
-    web = mesh.service("web", upstreams=["api"])
-    web.reaches("api")
-    assert web.call("api", "/order").status == 421
-    assert [one.path for one in api.workload.requests].count("/order") == 1
+    api, web = mesh.register("api", Port=port), mesh.service("web", upstreams=["api"])
+    envoy = with_long_drain(mesh, api, version)
+    with contextlib.ExitStack() as held:
+        server.start()
+        held.callback(server.stop, 0)
+        channel = held.enter_context(grpc.insecure_channel(f"127.0.0.1:{web.upstreams['api']}"))
+        echo = channel.unary_unary("/test.Talk/Echo")
+
+        def answers():
+            with contextlib.suppress(grpc.RpcError):
+                return echo(b"first", timeout=5)
+
+        eventually(answers)
+        retries = web.envoy.stat("upstream_rq_retry")
+        mesh.write({"Kind": "mesh", "HTTP": {"SanitizeXForwardedClientCert": True}})
+        eventually(lambda: "use a new connection" in envoy.config())
+        assert echo(b"second", timeout=20) == b"second"
+    assert seen.count(b"second") == 1
+    assert web.envoy.stat("upstream_rq_retry") > retries
 
 
-@pytest.mark.parametrize("protocol", ["http", "tcp"])
-def test_a_revocation_warns_only_for_tcp(cluster, mesh, protocol):
-    mesh.write({**DEFAULTS, "Protocol": protocol})
-    for command in ["intention delete web api", "config delete -kind service-intentions -name api"]:
+@pytest.mark.parametrize("callee", ["envoy", "built-in", "terminating"])
+def test_the_refusal_of_a_service_is_not_retried(cluster, mesh, callee):
+    class Imitator(Handler):
+        def end_headers(self):
+            self.send_header(HEADER, self.headers.get("Refused", "1"))
+            super().end_headers()
+
+    mesh.write(DEFAULTS)
+    mesh.allow("*", "api")
+    service = mesh.workload(lambda one: (421, "no") if one.method == "POST" else "yes")
+    service.server.RequestHandlerClass = Imitator
+    if callee == "terminating":
+        row = {"Node": "outside", "Address": "127.0.0.1", "Service": {"Service": "api", "Port": service.port}}
+        cluster.any_server().put("/v1/catalog/register", row)
+        mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": "api"}]})
+        mesh.gateway("terminating", "exit", services=["api"])
+    else:
+        mesh.service("api", Port=service.port, envoy=callee == "envoy")
+    web, port = mesh.service("web", upstreams=["api"]), free_port()
+    listener = {"Port": port, "Protocol": "http", "Services": [{"Name": "api", "Hosts": ["*"]}]}
+    mesh.write({"Kind": "ingress-gateway", "Name": "door", "Listeners": [listener]})
+    mesh.gateway("ingress", "door")
+    urls = {"web": f"http://127.0.0.1:{web.upstreams['api']}", "door": f"http://{web.node.host}:{port}"}
+    for caller, url in urls.items():
+        eventually(lambda url=url: request(url, timeout=5).ok)
+        # A relayed refusal names the service. Only Envoy can remove one that names the caller.
+        for name in ["api"] if callee == "built-in" else ["api", "exit", caller]:
+            service.requests.clear()
+            answer = request(url, "POST", "order", headers={"Refused": spiffe_id(web).removesuffix("web") + name})
+            assert (answer.status, len(service.requests), answer.headers[HEADER]) == (421, 1, None), (caller, name)
+
+
+@pytest.mark.parametrize("kind", ["http", "tcp", "named port", "tcp sidecar"])
+def test_a_revocation_warns_only_for_tcp(cluster, mesh, kind):
+    def warns(command):
+        return "closes the open connections" in cluster.any_server().serai(*command.split()).stderr
+
+    mesh.write({**DEFAULTS, "Protocol": "tcp" if kind == "tcp" else "http"})
+    fields = {
+        "named port": {"Port": None, "Ports": [{"Name": name, "Port": free_port()} for name in ("http", "admin")]},
+        "tcp sidecar": {"proxy": {"Config": {"protocol": "tcp"}}},
+    }
+    mesh.register("api", **fields.get(kind, {}))
+    assert not warns("intention create web api")
+    replace = "intention create -deny -replace web api"
+    deletions = ["intention delete web api", "config delete -kind service-intentions -name api"]
+    for command in ["intention create -deny cron api", *deletions, replace]:
         mesh.allow("web", "api")
-        said = cluster.any_server().serai(*command.split()).stderr
-        assert ("closes the open connections" in said) == (protocol == "tcp"), command
+        assert warns(command) == (kind != "http"), command
+    assert not warns(replace)
+
+
+def test_an_unreadable_intention_is_deleted(mesh):
+    agent = mesh.workload(lambda _: "true")
+    done = run(SERAI, "intention", "delete", f"-http-addr=http://127.0.0.1:{agent.port}", "web", "api")
+    assert agent.requests[-1].method == "DELETE"
+    assert "the old intention could not be read" in done.stderr
 
 
 def test_config_write_says_that_it_could_not_read_the_old_entry(mesh):

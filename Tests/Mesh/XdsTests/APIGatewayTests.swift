@@ -67,6 +67,7 @@ struct APIGatewayTests {
         #expect(first.route.weightedClusters.clusters[2].requestHeadersToAdd.map(\.header.key) == ["x-from"])
         #expect(first.route.prefixRewrite == "/" && first.route.timeout.seconds == 3)
         #expect(first.route.retryPolicy.numRetries.value == 7)
+        #expect(first.route.retryPolicy.retriableHeaders.map(\.name) == ["x-serai-outdated-connection"])
         #expect(first.match.headers.contains { $0.name == ":method" })
     }
 

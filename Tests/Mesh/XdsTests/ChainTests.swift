@@ -116,7 +116,7 @@ struct ChainTests {
         // Our own retries stay.
         #expect(
             admin.route.retryPolicy.retryOn
-                == "connect-failure,refused-stream,reset-before-request,retriable-headers,retriable-status-codes")
+                == "connect-failure,refused-stream,reset-before-request,retriable-status-codes,retriable-headers")
         #expect(
             admin.route.retryPolicy.retriableStatusCodes == [503] && admin.route.retryPolicy.numRetries.value == 5)
 

@@ -24,6 +24,16 @@ struct DefaultsTests {
         #expect(cluster.circuitBreakers.thresholds.map(\.maxConnections.value) == [1024])
     }
 
+    @Test func aProxyRetriesOnlyRefusalsThatNameItAndPassesNoneOn() throws {
+        let proxy: ProxySnapshot = sidecar(.http)
+        for (name, callers) in [("api", [proxy.identity.uri]), ("public_listener", [])] {
+            for route in try self.routes(proxy, name) {
+                #expect(route.route.retryPolicy.retriableHeaders.map(\.stringMatch.exact) == callers)
+                #expect(route.responseHeadersToRemove == ["x-serai-outdated-connection"])
+            }
+        }
+    }
+
     /// The limit is `MaxInboundConnections`, and not Envoy's default of 1,024.
     @Test func theServiceItselfIsReachedByAsManyAsItsListenerLetsIn() throws {
         let cluster = try sidecar(.http).resources().read(.cluster, "local_app", as: EnvoyCluster.self)

@@ -1,4 +1,5 @@
 import EnvoyProtocol
+import MeshPolicy
 import SwiftProtobuf
 
 /// Moves HTTP clients off an earlier filter chain, whose pooled connections would keep their settings for ever.
@@ -15,13 +16,18 @@ enum DrainFilter {
     /// callers eject the instance.
     private static let refusalStatus: UInt32 = 421
     /// Proxies retry by this header. A service may send that status after it has done the work.
+    ///
+    /// Every route removes the header from responses. Envoy adds the headers of the refusal after that. A proxy that only passes bytes
+    /// can't remove it, so its value is the identity of the refused caller. No other caller retries.
     static let refusalHeader: String = "x-serai-outdated-connection"
 
     /// gRPC has no code for that status, and takes 503 as `UNAVAILABLE`.
     private static let refusal: String = """
         local kind = request:headers():get("content-type") or ""
         local status = kind:find("^application/grpc") and "503" or "\(Self.refusalStatus)"
-        local headers = {[":status"] = status, ["\(Self.refusalHeader)"] = "1"}
+        local tls = stream:downstreamSslConnection()
+        local caller = tls and tls:uriSanPeerCertificate()[1]
+        local headers = {[":status"] = status, ["\(Self.refusalHeader)"] = caller}
         request:respond(headers, "the proxy's settings have changed: use a new connection")
         """
 
@@ -46,6 +52,25 @@ enum DrainFilter {
         filter.configDiscovery.defaultConfig = try Google_Protobuf_Any(encoding: EnvoyLua())
         filter.configDiscovery.applyDefaultConfigWithoutWarming = true
         return filter
+    }
+}
+
+extension EnvoyRouteConfiguration {
+    /// Repeats the requests that the next proxy's `DrainFilter` has refused. Only for routes that lead into the mesh.
+    mutating func retryRefusals(of caller: ServiceIdentity) {
+        let refusals: [EnvoyHeaderMatcher] = caller.uris.map { uri in
+            var header = EnvoyHeaderMatcher()
+            header.name = DrainFilter.refusalHeader
+            header.stringMatch = .exact(uri, ignoringCase: true)
+            return header
+        }
+        for host in self.virtualHosts.indices {
+            for place in self.virtualHosts[host].routes.indices
+            where self.virtualHosts[host].routes[place].route.hasRetryPolicy {
+                self.virtualHosts[host].routes[place].route.retryPolicy.retryOn += ",retriable-headers"
+                self.virtualHosts[host].routes[place].route.retryPolicy.retriableHeaders = refusals
+            }
+        }
     }
 }
 

@@ -66,6 +66,7 @@ extension ProxySnapshot {
             }
             return host
         }
+        route.retryRefusals(of: self.identity)
         return (route, clusters.sorted())
     }
 

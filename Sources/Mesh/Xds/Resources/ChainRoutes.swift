@@ -71,7 +71,7 @@ extension EnvoyRoute {
             self.requestHeadersToAdd = leg.requestHeaders.options
             self.requestHeadersToRemove = leg.requestHeaders.removed
             self.responseHeadersToAdd = leg.responseHeaders.options
-            self.responseHeadersToRemove = leg.responseHeaders.removed
+            self.responseHeadersToRemove += leg.responseHeaders.removed
             return
         }
         self.route.weightedClusters.clusters = legs.map { leg in

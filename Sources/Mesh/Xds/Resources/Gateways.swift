@@ -74,6 +74,7 @@ extension ProxySnapshot {
                 clusters += upstream.routedClusters
             }
         }
+        route.retryRefusals(of: self.identity)
         return (route, clusters)
     }
 }

@@ -136,8 +136,9 @@ extension ProxySnapshot {
     func routes(to upstream: Upstream) throws -> EncodedResource? {
         guard upstream.protocol.isHTTP else { return nil }
         let name = MeshName.route(to: upstream, from: self.identity)
-        return try EncodedResource(
-            name, EnvoyRouteConfiguration(name, try upstream.routes()), clusters: upstream.routedClusters)
+        var route = EnvoyRouteConfiguration(name, try upstream.routes())
+        route.retryRefusals(of: self.identity)
+        return try EncodedResource(name, route, clusters: upstream.routedClusters)
     }
 
     /// The way to an upstream, with the clusters that it needs. Nil if the upstream has none.

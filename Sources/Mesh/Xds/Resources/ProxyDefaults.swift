@@ -90,10 +90,7 @@ extension EnvoyRetryPolicy {
     /// Retries requests at another instance if no instance has processed them.
     static func another() throws -> EnvoyRetryPolicy {
         var policy = EnvoyRetryPolicy()
-        policy.retryOn = "connect-failure,refused-stream,reset-before-request,retriable-headers"
-        var refused = EnvoyHeaderMatcher()
-        (refused.name, refused.presentMatch) = (DrainFilter.refusalHeader, true)
-        policy.retriableHeaders = [refused]
+        policy.retryOn = "connect-failure,refused-stream,reset-before-request"
         policy.numRetries = Google_Protobuf_UInt32Value(ProxyDefaults.retries)
         var predicate = RetryHostPredicate()
         predicate.name = "envoy.retry_host_predicates.previous_hosts"

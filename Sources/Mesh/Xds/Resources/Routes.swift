@@ -45,6 +45,7 @@ extension EnvoyRoute {
     private init(to cluster: String, timeout: Nanoseconds, idle: Nanoseconds) throws {
         self.init()
         self.match.prefix = "/"
+        self.responseHeadersToRemove = [DrainFilter.refusalHeader]
         self.route.cluster = cluster
         self.route.timeout = Google_Protobuf_Duration(timeout)
         self.route.idleTimeout = Google_Protobuf_Duration(idle)

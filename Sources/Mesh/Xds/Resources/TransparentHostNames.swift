@@ -80,6 +80,7 @@ extension ProxySnapshot {
             for position in virtual.routes.indices { virtual.routes[position].route.clearRetryPolicy() }
             configuration.virtualHosts.append(virtual)
         }
+        configuration.retryRefusals(of: self.identity)
         return try EncodedResource(name, configuration, clusters: clusters)
     }
 }
