@@ -1,7 +1,7 @@
 import Registry
 import Testing
 
-@Suite struct DecodedDocumentsTests {
+@Suite(.serialized) struct DecodedDocumentsTests {
     /// Two histories may have different bodies under one name and index.
     @Test func aKeptValueNeverStandsForOtherDocuments() {
         struct Seen: Equatable { var documents: [Document], names: [[UInt8]] }
@@ -19,6 +19,26 @@ import Testing
                 }
             }
         }
+    }
+
+    @Test func aliasesAreComparedByTheirBytes() {
+        for alias in ["\u{E9}", "e\u{301}"] {
+            let document = Document(kind: "aliased", name: "a", alias: alias, body: [])
+            let count: Int = DecodedDocuments.value(of: [document]) { alias.utf8.count }
+            #expect(count == alias.utf8.count)
+        }
+    }
+
+    /// The cache has room for 277 of the 300.
+    @Test func aListBeyondTheLimitIsMostlyKept() {
+        let body: [UInt8] = Array(repeating: 0, count: 10_000)
+        var decodings: Int = 0
+        for number in 0..<3_000 {
+            let document = Document(kind: "listed", name: "\(number % 300)", body: body)
+            DecodedDocuments.value(of: [document]) { decodings += 1 }
+        }
+        #expect(decodings < 1_500)
+        for _ in 0..<2 { DecodedDocuments.removeUnused() }
     }
 
     @Test func eachTypeHasItsOwnValue() {

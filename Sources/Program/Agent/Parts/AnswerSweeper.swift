@@ -18,11 +18,11 @@ struct AnswerSweeper {
         var last: Instant = SystemClock.now()
         while (try? await Task.sleep(nanoseconds: 30_000_000_000)) != nil {
             self.http.accounts.removeUnused(at: SystemClock.now())
+            DecodedDocuments.removeUnused()
             guard SystemClock.now().since(last) >= Self.idleTime else { continue }
             last = SystemClock.now()
             self.http.removeUnusedAnswers()
             self.names.removeUnusedAnswers()
-            DecodedDocuments.removeUnused()
         }
     }
 }
