@@ -12,8 +12,8 @@ extension LogStorage {
         let end = min(through, self.position.last)
         let cut = min(end, self.position.first.previous.advanced(by: rows))
         guard cut >= self.position.first, let link = try self.link(at: cut) else { return false }
-        // The log is at its longest now.
-        if self.sparseSince != nil, self.pagesInUseIfSparse() == nil { self.sparseSince = nil }
+        // The log is at its longest now. `shrinkAfterPeak` reports a file that can't be measured.
+        if self.sparseSince != nil, (try? self.pagesInUseIfSparse()) == nil { self.sparseSince = nil }
         var position = self.position
         position.first = cut.next
         position.termBefore = link.term
@@ -60,7 +60,7 @@ extension LogStorage {
     /// - Throws: after `.diskFull` and `.corrupt`, the log remains usable, and the wait begins again.
     public func shrinkAfterPeak(at now: Instant) throws(StorageError) -> Bool {
         try self.ensureUsable()
-        guard self.quarantinedUntil == nil, let used = self.pagesInUseIfSparse() else {
+        guard self.quarantinedUntil == nil, let used = try self.pagesInUseIfSparse() else {
             self.sparseSince = nil
             return false
         }
@@ -83,11 +83,16 @@ extension LogStorage {
 
     private var shrinkPages: Int64 { Int64(self.settings.shrinkBytes.rawValue / 4096) }
 
-    /// Nil also if the file's header can't be read. `scrub` reports that.
-    private func pagesInUseIfSparse() -> Int64? {
-        guard let all = try? self.file.integer("PRAGMA page_count"),
-            let free = try? self.file.integer("PRAGMA freelist_count")
-        else { return nil }
+    private func pagesInUseIfSparse() throws(StorageError) -> Int64? {
+        let all: Int64
+        let free: Int64
+        do throws(SQLiteFailure) {
+            all = try self.file.integer("PRAGMA page_count") ?? 0
+            free = try self.file.integer("PRAGMA freelist_count") ?? 0
+        } catch {
+            self.sparseSince = nil
+            throw .corrupt("measuring raft.db: \(error.text)")
+        }
         guard free >= self.shrinkPages / 64, free * 4 >= all * 3 else { return nil }
         return all - free
     }
