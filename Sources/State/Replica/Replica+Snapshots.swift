@@ -17,6 +17,20 @@ extension Replica {
         }
     }
 
+    mutating func snapshotIfQuiet(at now: Instant, into directives: inout [ReplicaDirective]) {
+        guard now.since(self.quietMark.at) >= ReplicaSettings.quiet.time else { return }
+        let applied: LogIndex = self.registry.appliedIndex
+        let isQuiet: Bool = applied < self.quietMark.applied.advanced(by: ReplicaSettings.quiet.entries)
+        self.quietMark = (applied, now)
+        guard isQuiet, applied >= self.snapshotRetryAt,
+            self.settings.quietSnapshotIsDue(
+                entries: applied.distance(from: self.snapshotIndex),
+                bytes: self.snapshotBytes + self.bytesSinceSnapshot, rows: self.registry.rowCount,
+                age: now.since(self.snapshotAt))
+        else { return }
+        self.takeSnapshot(into: &directives)
+    }
+
     /// Starts a snapshot unless one is under way. The snapshot uses a copy of the state, so writes continue meanwhile.
     mutating func takeSnapshot(into directives: inout [ReplicaDirective]) {
         let written: LogIndex = self.mustRewriteSnapshot ? .zero : self.snapshotIndex

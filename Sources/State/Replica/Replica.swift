@@ -36,6 +36,8 @@ public struct Replica: Sendable {
     public var logSizes = LogSizes()
     /// When the last snapshot began or arrived. Before the first one, this is the start.
     public var snapshotAt: Instant
+    /// The start of the time in which `snapshotIfQuiet` counts entries.
+    public var quietMark: (applied: LogIndex, at: Instant) = (.zero, .start)
     public var duties: LeaderDuties?
     public var silentAgents: SilentAgents
     public var clock: LogClock
@@ -111,6 +113,7 @@ public struct Replica: Sendable {
             self.countSilence(at: now)
             self.performDuties(at: now, wallTime: wallTime, into: &directives)
             if self.registry.rowCount >= self.settings.largeState { self.snapshotIfDue(into: &directives) }
+            self.snapshotIfQuiet(at: now, into: &directives)
         case .message(let message):
             self.raftStep(.message(message), at: now, into: &directives)
         case .persisted(let batch):

@@ -14,8 +14,14 @@ public struct ReplicaSettings: Sendable, Equatable {
     /// From this number of rows on, an eighth of `snapshotThreshold` is enough once the last snapshot is old. A start would
     /// otherwise apply hundreds of thousands of entries, which takes several times as long as loading their result.
     public var largeState: Int = 131_072
+    /// From this number of rows on, a quiet log leads to a snapshot. A smaller state is replayed in a moment.
+    public var mediumState: Int = 16_384
     /// Writing a row takes about 10 µs. So these snapshots take less than 3 % of a processor.
     private static let restForEachRow: Nanoseconds = Nanoseconds(400_000)
+    /// Writing a byte takes about 10 ns.
+    private static let restForEachByte: Nanoseconds = Nanoseconds(400)
+    /// The log is quiet if fewer than so many entries were applied in this time.
+    static let quiet: (entries: Int, time: Nanoseconds) = (100, .seconds(5))
     /// The number of entries that stay in the log behind a snapshot, so that a follower which is slightly behind needs
     /// no snapshot.
     public var trailingLogs: Int = 10_240
@@ -45,6 +51,14 @@ public struct ReplicaSettings: Sendable, Equatable {
         let isOld: Bool = rows >= self.largeState && age.rawValue >= UInt64(rows) * Self.restForEachRow.rawValue
         return entries >= (isOld ? max(1, self.snapshotThreshold / 8) : max(self.snapshotThreshold, rows / 2))
             || bytes >= max(UInt64(self.snapshotThresholdBytes.rawValue), snapshotBytes)
+    }
+
+    /// While the log is quiet, a snapshot delays hardly any write, and saves the next start the replay of the last burst.
+    /// - Parameter bytes: the size of the last snapshot and of the entries since.
+    func quietSnapshotIsDue(entries: Int, bytes: UInt64, rows: Int, age: Nanoseconds) -> Bool {
+        rows >= self.mediumState && entries >= max(1, self.snapshotThreshold / 32, rows / 16)
+            && age.rawValue / Self.restForEachRow.rawValue >= UInt64(rows)
+            && age.rawValue / Self.restForEachByte.rawValue >= bytes
     }
 
     /// The size of the entries that stay behind a snapshot: 8 KiB for each of `trailingLogs`, which is 80 MiB by default.

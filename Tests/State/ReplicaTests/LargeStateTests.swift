@@ -27,6 +27,23 @@ struct LargeStateTests {
         #expect(cluster.snapshots.count == 2)
     }
 
+    @Test func aMediumStateGetsOneSnapshotWhenItsLogIsQuiet() {
+        var settings = ReplicaSettings()
+        settings.mediumState = 2000
+        let cluster = ReplicaCluster(servers: 1, settings: settings)
+        cluster.electLeader()
+        for second in 0..<22 {
+            for number in 0..<200 { cluster.propose(cluster.put("k\(second)-\(number)", "v")) }
+            cluster.run(milliseconds: 1000)
+        }
+        #expect(cluster.snapshots.isEmpty)
+        cluster.run(milliseconds: 11_000)
+        #expect(cluster.snapshots.count == 1)
+        for _ in 0..<1000 { cluster.propose(cluster.put("k", "w")) }
+        cluster.run(milliseconds: 20_000)
+        #expect(cluster.snapshots.count == 1)
+    }
+
     /// The follower has the leader's log on its disk, and applies one entry in a step.
     private func restartFollower(of cluster: ReplicaCluster) throws -> NodeID {
         let leader = try #require(cluster.leader.flatMap { cluster.replicas[$0] })
