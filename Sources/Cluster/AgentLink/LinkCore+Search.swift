@@ -33,6 +33,8 @@ extension LinkCore {
         /// Until this time, a round ends at `kept` if that server is starting.
         var waitsUntil: Instant?
         var isCutShort: Bool = false
+        /// True if a round has ended before any server had answered.
+        var hasMissedAll: Bool = false
 
         var nextDeadline: Instant? { self.steps.map(\.due).min() }
     }
@@ -100,8 +102,9 @@ extension LinkCore {
         // The others are probably starting, too. But an agent whose lease is about to end must ask them all.
         let hasTime: Bool = search.former?.hasEnded == true || now > self.renewedAt + Self.lastChance + .seconds(3)
         guard isStarting, hasTime, search.kept == address else { return }
-        // The grace period is at least twice as long.
-        let end: Instant = search.waitsUntil ?? now + min(Nanoseconds(8 * self.spreadTime.rawValue), .seconds(8))
+        // The grace period is at least twice as long. If all servers were down, none is far ahead of this one.
+        let longest: Nanoseconds = .seconds(search.hasMissedAll && search.slowRounds == 0 ? 15 : 8)
+        let end: Instant = search.waitsUntil ?? now + min(Nanoseconds(8 * self.spreadTime.rawValue), longest)
         search.waitsUntil = end
         if now < end { (search.steps, search.lookUps, search.isCutShort) = ([], [], true) }
     }
@@ -152,7 +155,7 @@ extension LinkCore {
         let isLong: Bool = now.since(self.search?.began ?? now) > Self.shortSearch
         // After an outage, all agents return at once, and each needs a handshake and its views. Servers that are too slow must get
         // fewer, or none would finish in time.
-        let usual: Nanoseconds = min(Nanoseconds(4 * self.spreadTime.rawValue), .seconds(16))
+        let usual: Nanoseconds = min(Nanoseconds(4 * self.spreadTime.rawValue), .seconds(10))
         let doubled: Nanoseconds = Nanoseconds(usual.rawValue << min(self.search?.slowRounds ?? 0, 2))
         let spread: Nanoseconds = max(self.spreadTime, min(doubled, .seconds(25)))
         let longest: Nanoseconds = max(isLong ? .seconds(1) : .zero, spread)
@@ -165,6 +168,7 @@ extension LinkCore {
             self.makeDo(with: address, refusal: refusal, at: now)
         }
         self.hearsLeaderless = search.hasHeardLeaderless
+        if !search.hasHeardServer { self.search?.hasMissedAll = true }
         if search.hasTimedOut { self.search?.slowRounds += 1 }
         self.search?.hasTimedOut = false
         self.search?.leaderless = nil

@@ -31,10 +31,10 @@ private final class Link {
         return link
     }
 
-    /// A link of a cluster of 1,050 agents that has lost `a`, has reached no server in one round, and now asks `b`.
-    static func inOutage(haveEnded: Bool) -> Link {
+    /// A link of a large cluster that has lost `a`, has reached no server in one round, and now asks `b`.
+    static func inOutage(haveEnded: Bool, spreadMs: UInt32 = 1000) -> Link {
         let link: Link = Link(["a", "b", "c"])
-        link.accept("a") { $0.spreadMs = 1000 }
+        link.accept("a") { $0.spreadMs = spreadMs }
         link.cut("a")
         _ = link.take()
         for address in ["b", "c", "a"] {
@@ -217,9 +217,10 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
         #expect(asked.count { $0 > .seconds(40) } <= 7, "\(asked)")
     }
 
-    @Test func inALargeClusterAnAgentWaitsAWhileAtAStartingServerWithOneConnection() {
-        let link = Link.inOutage(haveEnded: true)
-        let end = link.now + .seconds(8)
+    @Test(arguments: [(1000, 8), (10_000, 15)] as [(UInt32, UInt64)])
+    func inALargeClusterAnAgentWaitsAWhileAtAStartingServerWithOneConnection(spreadMs: UInt32, seconds: UInt64) {
+        let link = Link.inOutage(haveEnded: true, spreadMs: spreadMs)
+        let end = link.now + .seconds(seconds)
         while link.now < end {
             link.refuse("b")
             #expect(link.take().allSatisfy { $0 == "warn of all" })
