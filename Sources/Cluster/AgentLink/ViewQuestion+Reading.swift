@@ -21,6 +21,7 @@ extension ViewQuestion {
         guard case .view(let answer) = response.kind else {
             return .refused(.refused(.failed, "the server's response can't be read"), isUnknownTopic: false)
         }
+        if !self.request.view.compared.isEmpty { return .state(answer, nil) }
         if answer.difference.isEmpty { return self.request.view.digest.isEmpty ? .mismatch : .state(answer, nil) }
         var rows: PartialRegistry = self.rows
         guard (try? rows.apply(Array(answer.difference))) != nil, rows.digest == Array(answer.digest) else {

@@ -75,6 +75,8 @@ public struct KnownViews: Sendable {
     private var isServerBehind: Bool = false
     private var renewal: LeaseRenewal?
     private var lastNumber: UInt64 = 0
+    /// The number of the last comparison, which several views share as their question.
+    private var comparison: UInt64?
     private var sweptAt: Instant = .start
 
     public init(_ settings: ViewSettings) { self.settings = settings }
@@ -175,7 +177,22 @@ public struct KnownViews: Sendable {
     }
 
     public mutating func answered(_ question: ViewQuestion, _ reply: ViewQuestion.Reply, at now: Instant) {
-        let topic: ViewTopic = question.topic
+        if question.compared.isEmpty { return self.answered(question, reply, about: question.topic, at: now) }
+        var unchanged: Set<UInt32> = []
+        if case .state(let answer, _) = reply.content { unchanged = Set(answer.unchanged) }
+        for (place, topic) in question.compared.enumerated() {
+            if unchanged.contains(UInt32(place)) {
+                self.answered(question, reply, about: topic, at: now)
+            } else if self.views[topic]?.question?.number == question.number {
+                // Its own question brings the changes or the reason for a failure, also from an older server.
+                self.ask(about: topic, at: now)
+            }
+        }
+    }
+
+    private mutating func answered(
+        _ question: ViewQuestion, _ reply: ViewQuestion.Reply, about topic: ViewTopic, at now: Instant
+    ) {
         guard var view = self.views[topic], let open = view.question, open.number == question.number else { return }
         // A renewal may have overtaken the answer. An older server does not say when it has answered.
         if case .state(let answer, _) = reply.content, answer.heldNs > 0 { view.isFollowed = false }
@@ -269,6 +286,7 @@ public struct KnownViews: Sendable {
     }
 
     private mutating func askAgain(at now: Instant, _ change: (ViewTopic, inout View) -> Void) {
+        var known: [ViewTopic] = []
         for topic in self.topics {
             guard var view = self.views[topic] else { continue }
             if let question = view.question { self.directives.append(.cancel(question.number)) }
@@ -276,9 +294,36 @@ public struct KnownViews: Sendable {
             view.failures = 0
             change(topic, &view)
             self.views[topic] = view
-            self.ask(about: topic, at: now)
+            // Readers wait for the other views, so a change must not cost those a second round trip.
+            if self.hasServer, !view.digest.isEmpty, !view.isRestored, known.count < ViewQuestion.comparedMax {
+                known.append(topic)
+            } else {
+                self.ask(about: topic, at: now)
+            }
         }
+        self.compare(known, at: now)
         self.renewal = nil
+    }
+
+    /// After an outage thousands of agents return, and most of their views are unchanged. One question confirms them all.
+    private mutating func compare(_ topics: [ViewTopic], at now: Instant) {
+        guard let first = topics.first else { return }
+        if topics.count == 1 { return self.ask(about: first, at: now) }
+        let number: UInt64 = self.nextNumber()
+        var request: PeerRequest = PeerRequest()
+        request.view.applied = self.position.applied.rawValue
+        request.view.compared = topics.map { topic in
+            var hash: PeerViewHash = PeerViewHash()
+            (hash.kind, hash.key) = (topic.kind, .init(topic.key))
+            if let view = self.views[topic] { (hash.digest, hash.index) = (.init(view.digest), view.index) }
+            return hash
+        }
+        for topic in topics { self.views[topic]?.question = (number, now) }
+        self.comparison = number
+        let question: ViewQuestion = ViewQuestion(
+            number: number, topic: first, request: request, pause: .zero, timeout: self.settings.wait + .seconds(10),
+            shared: self.views[first]?.shared ?? SharedRows(), compared: topics)
+        self.directives.append(.ask(question))
     }
 
     private func endQuestion(of view: inout View) {
@@ -370,7 +415,7 @@ public struct KnownViews: Sendable {
     }
 
     private mutating func remove(_ topic: ViewTopic) {
-        if let question = self.views.removeValue(forKey: topic)?.question {
+        if let question = self.views.removeValue(forKey: topic)?.question, question.number != self.comparison {
             self.directives.append(.cancel(question.number))
         }
         self.directives.append(.changed(topic))

@@ -10,8 +10,11 @@ final class SharedRows: Sendable {
     init(_ rows: PartialRegistry = PartialRegistry()) { self.rows = rows }
 }
 
-/// A request for the changes of one view.
+/// A request for the changes of one view, or a comparison of the hashes of several.
 public struct ViewQuestion: Sendable {
+    /// The most views in a comparison. With the longest keys, it has 1 MiB.
+    public static let comparedMax: Int = 256
+
     public let number: UInt64
     public let topic: ViewTopic
     public let request: PeerRequest
@@ -19,6 +22,8 @@ public struct ViewQuestion: Sendable {
     public let pause: Nanoseconds
     public let timeout: Nanoseconds
     let shared: SharedRows
+    /// The topics of a comparison, in the order of the request. `topic` is the first.
+    var compared: [ViewTopic] = []
     /// The rows that the agent has.
     public var rows: PartialRegistry { self.shared.rows }
 

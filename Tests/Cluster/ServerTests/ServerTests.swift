@@ -99,6 +99,27 @@ private struct OnlyCallers: ServerServices {
         return nil
     }
 
+    @Test func aComparisonConfirmsOnlyViewsThatAreUnchangedAndPermitted() async throws {
+        try await self.withServer(hasAccessControl: true) { server in
+            _ = try await self.firstSettings(server)
+            let registry: Registry = try await server.view(.stale, timeout: .seconds(20)).registry
+            let web: ViewTopic = .service(named: "web")
+            var request: PeerViewRequest = PeerViewRequest()
+            request.compared = [web, web, web, .keys(ByteKey("a/")), .meshNames].map { (topic: ViewTopic) in
+                var hash: PeerViewHash = PeerViewHash()
+                (hash.kind, hash.key) = (topic.kind, .init(topic.key))
+                (hash.digest, hash.index) = (.init(registry.part(topic).digest), registry.part(topic).index)
+                return hash
+            }
+            request.compared[0].digest = .init([1])
+            request.compared[1].index = .max
+            request.compared[2].kind = .max
+            #expect(await AgentService(server).answer(request).view.unchanged == [4])
+            request.applied = .max
+            #expect(await AgentService(server).answer(request).view.unchanged.isEmpty)
+        }
+    }
+
     @Test(arguments: [false, true])
     func anAgentNeedsATokenFromTheServersFirstMomentOn(hasAccessControl: Bool) async throws {
         try await self.withServer(hasAccessControl: hasAccessControl) { server in

@@ -1904,6 +1904,27 @@ public nonisolated struct PeerViewRequest: Sendable {
 
   public var waitMs: UInt32 = 0
 
+  /// instead of a topic, and never held. Older servers refuse it, as kind 0
+  public var compared: [PeerViewHash] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct PeerViewHash: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var kind: UInt32 = 0
+
+  public var key: Data = Data()
+
+  public var digest: Data = Data()
+
+  public var index: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1931,6 +1952,9 @@ public nonisolated struct PeerViewAnswer: Sendable {
 
   /// from the request's arrival until the state was read
   public var heldNs: UInt64 = 0
+
+  /// positions in `compared`
+  public var unchanged: [UInt32] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -5549,7 +5573,7 @@ nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension PeerViewRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ViewRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}key\0\u{1}digest\0\u{1}index\0\u{1}applied\0\u{3}wait_ms\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}key\0\u{1}digest\0\u{1}index\0\u{1}applied\0\u{3}wait_ms\0\u{1}compared\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -5563,6 +5587,7 @@ nonisolated extension PeerViewRequest: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.applied) }()
       case 6: try { try decoder.decodeSingularUInt32Field(value: &self.waitMs) }()
+      case 7: try { try decoder.decodeRepeatedMessageField(value: &self.compared) }()
       default: break
       }
     }
@@ -5587,6 +5612,9 @@ nonisolated extension PeerViewRequest: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if self.waitMs != 0 {
       try visitor.visitSingularUInt32Field(value: self.waitMs, fieldNumber: 6)
     }
+    if !self.compared.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.compared, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -5597,6 +5625,52 @@ nonisolated extension PeerViewRequest: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.index != rhs.index {return false}
     if lhs.applied != rhs.applied {return false}
     if lhs.waitMs != rhs.waitMs {return false}
+    if lhs.compared != rhs.compared {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension PeerViewHash: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ViewHash"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}key\0\u{1}digest\0\u{1}index\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt32Field(value: &self.kind) }()
+      case 2: try { try decoder.decodeSingularBytesField(value: &self.key) }()
+      case 3: try { try decoder.decodeSingularBytesField(value: &self.digest) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.kind != 0 {
+      try visitor.visitSingularUInt32Field(value: self.kind, fieldNumber: 1)
+    }
+    if !self.key.isEmpty {
+      try visitor.visitSingularBytesField(value: self.key, fieldNumber: 2)
+    }
+    if !self.digest.isEmpty {
+      try visitor.visitSingularBytesField(value: self.digest, fieldNumber: 3)
+    }
+    if self.index != 0 {
+      try visitor.visitSingularUInt64Field(value: self.index, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: PeerViewHash, rhs: PeerViewHash) -> Bool {
+    if lhs.kind != rhs.kind {return false}
+    if lhs.key != rhs.key {return false}
+    if lhs.digest != rhs.digest {return false}
+    if lhs.index != rhs.index {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -5604,7 +5678,7 @@ nonisolated extension PeerViewRequest: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension PeerViewAnswer: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ViewAnswer"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}difference\0\u{1}digest\0\u{1}index\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}known_leader\0\u{3}held_ns\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}difference\0\u{1}digest\0\u{1}index\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}known_leader\0\u{3}held_ns\0\u{1}unchanged\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -5619,6 +5693,7 @@ nonisolated extension PeerViewAnswer: SwiftProtobuf.Message, SwiftProtobuf._Mess
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.lastContactNs) }()
       case 6: try { try decoder.decodeSingularBoolField(value: &self.knownLeader) }()
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.heldNs) }()
+      case 8: try { try decoder.decodeRepeatedUInt32Field(value: &self.unchanged) }()
       default: break
       }
     }
@@ -5646,6 +5721,9 @@ nonisolated extension PeerViewAnswer: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if self.heldNs != 0 {
       try visitor.visitSingularUInt64Field(value: self.heldNs, fieldNumber: 7)
     }
+    if !self.unchanged.isEmpty {
+      try visitor.visitPackedUInt32Field(value: self.unchanged, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -5657,6 +5735,7 @@ nonisolated extension PeerViewAnswer: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if lhs.lastContactNs != rhs.lastContactNs {return false}
     if lhs.knownLeader != rhs.knownLeader {return false}
     if lhs.heldNs != rhs.heldNs {return false}
+    if lhs.unchanged != rhs.unchanged {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

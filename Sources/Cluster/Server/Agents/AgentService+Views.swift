@@ -52,16 +52,16 @@ extension AgentService {
             reply(.failure(kind, text))
             return {}
         }
+        if !request.compared.isEmpty {
+            let task: Task<Void, Never> = Task(executorPreference: self.ports.surroundings.executor) {
+                reply(await self.compare(request))
+            }
+            return { task.cancel() }
+        }
         guard let topic = ViewTopic(kind: request.kind, key: Array(request.key)) else {
             return refuse(.invalid, "this server does not know this kind of data: upgrade it to the agent's version")
         }
-        // The keys are sealed, but only servers need them.
-        if case .documents(let kinds) = topic, kinds.contains(MeshAuthorityState.kind) {
-            return refuse(.denied, "agents may not read the keys of the mesh")
-        }
-        if self.ports.guardsViews, !topic.isOpenToAgents {
-            return refuse(.denied, "an agent may follow only the catalog and configuration entries")
-        }
+        if let denial = self.denial(of: topic) { return refuse(.denied, denial) }
         var time: Nanoseconds = min(.milliseconds(UInt64(request.waitMs)), Self.longestWait)
         let now: Instant = self.ports.surroundings.now()
         // Agents that have come together must not ask again together. Waits end at full seconds, so one wake-up serves many.
@@ -81,6 +81,39 @@ extension AgentService {
         for await answer in answers.stream { return answer }
         cancel()
         return Self.stopping
+    }
+
+    private func denial(of topic: ViewTopic) -> String? {
+        // The keys are sealed, but only servers need them.
+        if case .documents(let kinds) = topic, kinds.contains(MeshAuthorityState.kind) {
+            return "agents may not read the keys of the mesh"
+        }
+        if self.ports.guardsViews, !topic.isOpenToAgents {
+            return "an agent may follow only the catalog and configuration entries"
+        }
+        return nil
+    }
+
+    /// Confirms the views for which `look` would find no change at once. The agent asks about each of the others, so all waiting
+    /// and refusing is left to those requests.
+    private func compare(_ request: PeerViewRequest) async -> PeerResponse {
+        var response: PeerResponse = PeerResponse()
+        response.view = PeerViewAnswer()
+        guard let view = self.ports.view(mustBeReady: true) else { return response }
+        let registry: Registry = view.registry
+        guard registry.appliedIndex.rawValue >= request.applied else { return response }
+        response.view.applied = registry.appliedIndex.rawValue
+        (response.view.lastContactNs, response.view.knownLeader) = (view.lastContact.rawValue, view.knownLeader)
+        for (place, hash) in request.compared.prefix(ViewQuestion.comparedMax).enumerated() where !Task.isCancelled {
+            guard let topic = ViewTopic(kind: hash.kind, key: Array(hash.key)), self.denial(of: topic) == nil else {
+                continue
+            }
+            let version: ViewCache.Version = await self.ports.viewCache.version(of: topic, in: registry)
+            if version.part.index == hash.index, version.digest == Array(hash.digest) {
+                response.view.unchanged.append(UInt32(place))
+            }
+        }
+        return response
     }
 
     private static var stopping: PeerResponse { .failure(.unavailable, "this server is stopping") }
