@@ -4,14 +4,13 @@ Each area fills a server with `n` rows of each of its kinds, and then names its 
 TRIES times. `k` is the number of the try, so that each try does the same work on rows of its own.
 """
 
-import base64
 import dataclasses
 import enum
 import json
-import subprocess
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
+from jwt_login import signed
 from one_server import Server
 
 TRIES = 5
@@ -346,22 +345,6 @@ def mesh(server: Server, n: int) -> Iterator[Row]:
     yield Row("delete by id", SAME, "DELETE /v1/connect/intentions/{id}", ids=ids)
 
 
-def signed(server: Server) -> tuple[str, str]:
-    """A public key, and a JWT that it verifies."""
-
-    def openssl(*words: str, data: bytes = b"") -> bytes:
-        return subprocess.run(["openssl", *words], input=data, capture_output=True, check=True).stdout
-
-    def encoded(data: bytes) -> bytes:
-        return base64.urlsafe_b64encode(data).rstrip(b"=")
-
-    file = str(server.folder / "login.pem")
-    openssl("genrsa", "-out", file, "2048")
-    text = encoded(b'{"alg":"RS256"}') + b"." + encoded(b'{"sub":"me","nbf":1,"exp":4000000000}')
-    token = text + b"." + encoded(openssl("dgst", "-sha256", "-sign", file, data=text))
-    return openssl("rsa", "-in", file, "-pubout").decode(), token.decode()
-
-
 def access(server: Server, n: int) -> Iterator[Row]:
     def policy(name: str, rules: int = 1) -> Body:
         return {"Name": name, "Rules": "".join(f'key "{name}/{i}" {{ policy = "read" }}\n' for i in range(rules))}
@@ -377,7 +360,7 @@ def access(server: Server, n: int) -> Iterator[Row]:
         nodes = [{"NodeName": f"n{i}", "Datacenter": "dc1"} for i in range(count)]
         return {"Policies": named("p", count), "ServiceIdentities": services, "NodeIdentities": nodes}
 
-    public, jwt = signed(server)
+    public, jwt = signed(server.folder)
     policies = make(server, "/acl/policy", [policy(f"p{i}") for i in range(n + TRIES)])[n:]
     roles = make(server, "/acl/role", named("r", n + TRIES, **grants(1)))[n:]
     tokens = make(server, "/acl/token", [grants(1)] * n, "AccessorID")

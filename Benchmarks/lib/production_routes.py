@@ -6,9 +6,12 @@ import json
 import pathlib
 import sys
 from collections.abc import Iterator
+from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "cluster/lib"))
 from harness import Node, Token
+
+from .jwt_login import signed
 
 MANY: int = 50
 LARGE: str = "v" * 65536
@@ -37,9 +40,6 @@ UNMEASURED: dict[str, str] = {
     r"\S+ /v1/(acl/templated|agent/(version|metrics/cert)|connect/intentions/exact|operator/autopilot/state).*": (
         "Consul 1.8.7 lacks them"
     ),
-    r"PUT /v1/(\S+/deregister|session/destroy).*|DELETE /v1/(config|acl/token)/\*|POST /v1/acl/log(in|out)": (
-        "each request needs a row or a credential of its own"
-    ),
     r"PUT /v1/(agent/check/(fail|warn)|acl/token)/\*|GET /v1/(catalog/gateway-services|health/ingress)/\*"
     r"|GET /v1/(acl/role/name/\*|coordinate/(datacenters|node/\*))": "the same work as a measured route",
 }
@@ -48,13 +48,17 @@ UNMEASURED: dict[str, str] = {
 @dataclasses.dataclass(frozen=True)
 class Request:
     name: str
-    #: The method and the path. Here and in the body, `{n}` becomes a number that no other request has.
+    #: The method and the path. Here and in the body, `{n}` becomes twelve digits that no other request has.
     line: str
-    #: Each response must contain this.
+    #: Each response must contain this. Empty if the response has no body.
     expected: str = ""
     body: object = ""
-    #: It needs the operator's token.
-    is_privileged: bool = False
+    #: None for the application's token.
+    token: str | None = None
+    #: Makes the rows that this request removes. `{n}` is then the row's number, and `{ID}` that field of its response.
+    maker: "Request | None" = None
+    #: A path, and a text that its response must contain after the load. `!` in front means that it must lack the text.
+    effect: tuple[str, str] | None = None
 
     @property
     def text(self) -> str:
@@ -91,8 +95,10 @@ def discovery(agent: Node) -> Iterator[Request]:
     yield Request("agent/service", "GET /v1/agent/service/app-1", "app-1")
     yield Request("agent/health-id", "GET /v1/agent/health/service/id/app-1", "passing")
     yield Request("agent/health-name", "GET /v1/agent/health/service/name/app", "app-49")
-    yield Request("agent/check-pass", "PUT /v1/agent/check/pass/service:app-1")
-    yield Request("agent/check-update", "PUT /v1/agent/check/update/service:app-2", body={"Status": "passing"})
+    passed, updated = (("/v1/agent/checks", output) for output in ("was-passed", "was-updated"))
+    yield Request("agent/check-pass", "PUT /v1/agent/check/pass/service:app-1?note=was-passed", effect=passed)
+    update = {"Status": "passing", "Output": "was-updated"}
+    yield Request("agent/check-update", "PUT /v1/agent/check/update/service:app-2", body=update, effect=updated)
     yield Request("catalog/services", "GET /v1/catalog/services", "http")
     yield Request("catalog/service", "GET /v1/catalog/service/app", "app-49")
     yield Request("catalog/nodes", "GET /v1/catalog/nodes", "worker-99")
@@ -108,13 +114,15 @@ def discovery(agent: Node) -> Iterator[Request]:
 
 
 def cluster(agent: Node) -> Iterator[Request]:
-    agent.put("/v1/event/fire/app-deployed", "1")
+    for number in range(MANY):
+        agent.put(f"/v1/event/fire/app-{number}", "1")
     yield Request("agent/self", "GET /v1/agent/self", agent.name)
     yield Request("agent/members", "GET /v1/agent/members", agent.name)
     yield Request("agent/metrics", "GET /v1/agent/metrics", "Gauges")
     yield Request("catalog/datacenters", "GET /v1/catalog/datacenters", "dc1")
     yield Request("coordinate/nodes", "GET /v1/coordinate/nodes", "[")
-    yield Request("event/list", "GET /v1/event/list", "app-deployed")
+    yield Request("event/list", "GET /v1/event/list", "app-49")
+    yield Request("event/named", "GET /v1/event/list?name=app-49", "app-49")
     yield Request("status/leader", "GET /v1/status/leader", "127.")
     yield Request("status/peers", "GET /v1/status/peers", "127.")
     yield Request("operator/raft", "GET /v1/operator/raft/configuration", "Voter")
@@ -158,24 +166,60 @@ def access(agent: Node, token: Token) -> Iterator[Request]:
     yield Request("acl/roles", "GET /v1/acl/roles", role)
 
 
-def writes() -> Iterator[Request]:
+def removals(agent: Node) -> Iterator[Request]:
+    def removal(name: str, line: str, maker: Request, listed: str, **more: Any) -> Request:
+        return Request(name, line, maker=maker, effect=(listed, "!app-gone"), **more)
+
+    name, operator = "app-gone-{n}", agent.operator.secret
+    made = Request("", f"PUT /v1/kv/app/{name}", "true", "v" * 128)
+    yield removal("kv/delete", f"DELETE /v1/kv/app/{name}", made, "/v1/kv/app/?keys")
+    made = Request("", "PUT /v1/session/create", "ID", {"Name": name, "TTL": "1h"})
+    yield removal("session/destroy", "PUT /v1/session/destroy/{ID}", made, "/v1/session/list")
+    made = Request("", "PUT /v1/agent/service/register", body={"Name": name})
+    yield removal("agent/deregister", f"PUT /v1/agent/service/deregister/{name}", made, "/v1/agent/services")
+    made = Request("", "PUT /v1/agent/check/register", body={"Name": name, "ServiceID": "app-3", "TTL": "24h"})
+    yield removal("agent/check-remove", f"PUT /v1/agent/check/deregister/{name}", made, "/v1/agent/checks")
+    made = Request("", "PUT /v1/catalog/register", "true", {"Node": name, "Address": "10.1.0.1"})
+    yield removal("catalog/deregister", "PUT /v1/catalog/deregister", made, "/v1/catalog/nodes", body={"Node": name})
+    made = Request("", "PUT /v1/config", "true", {"Kind": "service-defaults", "Name": name})
+    yield removal("config/delete", f"DELETE /v1/config/service-defaults/{name}", made, "/v1/config/service-defaults")
+    made = Request("", "PUT /v1/acl/token", "SecretID", {"Description": name}, operator)
+    yield removal("acl/delete", "DELETE /v1/acl/token/{AccessorID}", made, "/v1/acl/tokens", token=operator)
+    public, jwt = signed(agent.folder)
+    agent.put("/v1/acl/auth-method", {"Name": "jobs", "Type": "jwt", "Config": {"JWTValidationPubKeys": [public]}})
+    agent.put("/v1/acl/binding-rule", {"AuthMethod": "jobs", "BindType": "service", "BindName": "app-gone"})
+    login = Request("acl/login", "POST /v1/acl/login", "SecretID", {"AuthMethod": "jobs", "BearerToken": jwt}, "")
+    yield removal("acl/logout", "POST /v1/acl/logout", login, "/v1/acl/tokens", token="{SecretID}")
+    yield login
+
+
+def writes(agent: Node) -> Iterator[Request]:
     service = {"Name": "app-changing", "Meta": {"version": "{n}"}}
-    yield Request("agent/register", "PUT /v1/agent/service/register", body=service)
+    yield Request(
+        "agent/register",
+        "PUT /v1/agent/service/register",
+        body=service,
+        effect=("/v1/catalog/services", "app-changing"),
+    )
     check = {"Name": "changing", "ServiceID": "app-3", "TTL": "24h", "Status": "passing", "Notes": "{n}"}
-    yield Request("agent/check-register", "PUT /v1/agent/check/register", body=check)
+    yield Request(
+        "agent/check-register", "PUT /v1/agent/check/register", body=check, effect=("/v1/health/checks/app", "changing")
+    )
     node = {"Node": "outside", "Address": "10.1.0.1", "Service": {"Service": "app-outside", "Meta": service["Meta"]}}
     yield Request("catalog/register", "PUT /v1/catalog/register", "true", node)
     entry = {"Kind": "service-resolver", "Name": "app-changing", "ConnectTimeout": "{n}ns"}
     yield Request("config/write", "PUT /v1/config", "true", entry)
     yield Request("kv/put", "PUT /v1/kv/app/new/{n}", "true", "v" * 128)
-    yield Request("kv/delete", "DELETE /v1/kv/app/absent/{n}", "true")
     yield Request("session/create", "PUT /v1/session/create", "ID", {"TTL": "1h"})
-    yield Request("acl/create", "PUT /v1/acl/token", "SecretID", {"Policies": [{"Name": "app-1"}]}, is_privileged=True)
-    sets = [operation("set", f"app/set/{number}", "v" * 128) for number in range(32)]
+    yield Request(
+        "acl/create", "PUT /v1/acl/token", "SecretID", {"Policies": [{"Name": "app-1"}]}, agent.operator.secret
+    )
+    sets = [{"KV": {"Verb": "set", "Key": f"app/set/{number}", "Value": "{n}" + "dnZ2" * 40}} for number in range(32)]
     yield Request("txn/set-many", "PUT /v1/txn", "app/set/31", sets)
-    yield Request("kv/put-large", "PUT /v1/kv/app/large", "true", LARGE)
+    yield Request("kv/put-large", "PUT /v1/kv/app/large", "true", "{n}" + LARGE[12:])
 
 
 def prepare(agent: Node, token: Token) -> list[Request]:
     """Writes the state. The writes are the last requests, because they leave a larger one."""
-    return [*keys(agent), *discovery(agent), *cluster(agent), *mesh(agent), *access(agent, token), *writes()]
+    reads = [*keys(agent), *discovery(agent), *cluster(agent), *mesh(agent), *access(agent, token)]
+    return [*reads, *removals(agent), *writes(agent)]
