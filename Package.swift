@@ -425,7 +425,7 @@ let modules: [Module] = [
         path: "Program/serai",
         imports: [
             "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry",
-            "AccessPolicy", "Replica", "Diagnosis", "Doctor",
+            "AccessPolicy", "Diagnosis", "Doctor",
             "Transport", "RaftRecovery",
             "AWS", "Backups", "RestorePreview", "Admission",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",

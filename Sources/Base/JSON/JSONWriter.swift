@@ -146,8 +146,21 @@
     public mutating func number(_ value: Double) {
         if value == value.rounded(), value.magnitude < 1e15 {
             self.number(Int(value))
+        } else if value >= 0.001, value < 1e9, (value * 1e6).rounded() / 1e6 == value {
+            // No other decimal with at most 15 digits has the same value, so this is the shortest text.
+            self.number(millionths: UInt64((value * 1e6).rounded()))
         } else {
-            self.raw(value.isFinite ? "\(value)" : "0")
+            self.raw(value.isFinite ? value.description : "0")
+        }
+    }
+
+    private mutating func number(millionths: UInt64) {
+        self.number(millionths / 1_000_000)
+        self.output.write(UInt8(ascii: "."))
+        var rest: UInt64 = millionths % 1_000_000
+        while rest > 0 {
+            self.output.write(UInt8(ascii: "0") + UInt8(rest / 100_000))
+            rest = rest % 100_000 * 10
         }
     }
 

@@ -21,7 +21,7 @@ public enum PercentEncoding {
     }
 
     public static func of(_ text: some StringProtocol, keeping: String = "") -> String {
-        let kept = Set(keeping.utf8)
+        let kept = keeping.utf8
         let digits = Array("0123456789ABCDEF".utf8)
         var result: [UInt8] = []
         for byte in text.utf8 {

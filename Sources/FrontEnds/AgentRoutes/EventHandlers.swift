@@ -13,6 +13,7 @@ import Units
 struct EventHandlers {
     let agent: any LocalAgentAPI
     let decisions = EventDecisions()
+    let lists = EventLists()
 
     func fire(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var event = UserEvent(name: request.restText)
@@ -57,34 +58,40 @@ struct EventHandlers {
 
     private func heard(by api: HTTPAPI, of events: [UserEvent]) async -> [UserEvent] {
         if events.isEmpty { return [] }
-        var services = await self.agent.state().services
-        let identity = api.cluster.identity
-        // These services are in the catalog, but not among the registrations.
-        for name in identity.clusterServices {
-            var service = LogService()
-            (service.id, service.name) = (name, name)
-            services.append(service)
+        let (state, identity) = (await self.agent.state(), api.cluster.identity)
+        return self.decisions.concerning(node: identity.nodeName, among: events) {
+            // These services are in the catalog, but not among the registrations.
+            state.services
+                + identity.clusterServices.map { name -> LogService in
+                    var service = LogService()
+                    (service.id, service.name) = (name, name)
+                    return service
+                }
         }
-        return self.decisions.concerning(node: identity.nodeName, services: services, among: events)
     }
 
     // MARK: - Events of all nodes
 
     /// For agents: the events of all nodes, with an increasing index.
     func everywhere(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        try await api.read(request, self.all) { events, mark in
+        let name: String = request.query["name"]
+        let query: (Registry) throws(APIError) -> Answer<[UserEvent]> = { self.events(named: name, in: $0) }
+        return try await api.read(request, query) { events, mark in
             .json(request, mark: mark, capacity: events.count * 256) { writer in
                 writer.array(events) { $0.event($1) }
             }
         }
     }
 
-    private func all(_ registry: Registry) -> Answer<[UserEvent]> {
+    /// - Parameter name: empty for all.
+    private func events(named name: String, in registry: Registry) -> Answer<[UserEvent]> {
         let documents = registry.documents(UserEvent.kind)
-        let events = documents.value.compactMap { UserEvent($0) }
+        let events: [UserEvent] = DecodedDocuments.value(of: documents.value) {
+            documents.value.compactMap { UserEvent($0) }.sorted { ($0.time, $0.id) < ($1.time, $1.id) }
+        }
         return Answer(
-            value: events.sorted { ($0.time, $0.id) < ($1.time, $1.id) }, index: documents.index, watch: documents.watch
-        )
+            value: name.isEmpty ? events : events.filter { $0.name == name }, index: documents.index,
+            watch: documents.watch)
     }
 
     /// Returns what `everywhere` answers, from this process or from a server.
@@ -94,18 +101,17 @@ struct EventHandlers {
     ) async throws(APIError) -> (events: [UserEvent], index: UInt64) {
         var parameters = consistency == .stale ? ["stale"] : []
         if index > 0 { parameters += ["index=\(index)", "wait=\(time.rawValue / 1_000_000 + 1)ms"] }
+        // Older servers ignore the name.
+        if !request.query["name"].isEmpty { parameters.append("name=\(PercentEncoding.of(request.query["name"]))") }
         let query = parameters.joined(separator: "&")
         // The path does not come from a client, so the setting for blocked paths does not apply.
         let inner: APIRequest = try request.asking(for: "\(NodePath.events)?\(query)", asAgent: true)
         let answer = try await api.answerByRoute(inner.waitingInTask)
-        let body = Array(answer.body.readableBytesView)
-        guard answer.status == 200 else { throw APIError(answer.status, String(decoding: body, as: UTF8.self)) }
+        let body: ByteBuffer = answer.body
+        guard answer.status == 200 else { throw APIError(answer.status, String(buffer: body)) }
         let header = answer.headers.first { $0.name == "X-Consul-Index" }?.value
         do throws(JSONError) {
-            guard case .array(let events) = try JSONValue.parse(body) else { throw JSONError("not a list") }
-            var read: [UserEvent] = []
-            for event in events { read.append(try UserEvent(event)) }
-            return (read, max(answer.mark?.index ?? header.flatMap { UInt64($0) } ?? 1, 1))
+            return (try self.lists.events(in: body), max(answer.mark?.index ?? header.flatMap { UInt64($0) } ?? 1, 1))
         } catch {
             throw APIError(500, "a server's list of events can't be read: \(error.text)")
         }

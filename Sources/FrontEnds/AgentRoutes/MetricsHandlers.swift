@@ -17,7 +17,7 @@ struct MetricsHandlers {
         let metrics = await self.collect(api)
         if self.wantsPrometheus(request) { return self.prometheus(metrics) }
         let seconds = self.seconds(api)
-        return .json(request, capacity: 8192) { self.write(metrics, over: seconds, &$0) }
+        return .json(request, capacity: 200 * metrics.count) { self.write(metrics, over: seconds, &$0) }
     }
 
     /// Sends the metrics immediately and then at each interval, one JSON object after another, until the client disconnects.
@@ -59,10 +59,14 @@ struct MetricsHandlers {
     private func write(_ metrics: [Metric], over seconds: Double, _ writer: inout JSONWriter) {
         writer.object { writer in
             writer.field("Timestamp", HTTPDate.goText(second: HTTPDate.now))
-            writer.array("Gauges", metrics.filter { $0.kind == .gauge }) { self.gauge($1, &$0) }
+            writer.array("Gauges", metrics.indices) { if metrics[$1].kind == .gauge { self.gauge(metrics[$1], &$0) } }
             writer.field("Points", [])
-            writer.array("Counters", metrics.filter { $0.kind == .counter }) { self.counter($1, over: seconds, &$0) }
-            writer.array("Samples", metrics.filter { $0.kind == .sample }) { self.sample($1, over: seconds, &$0) }
+            writer.array("Counters", metrics.indices) {
+                if metrics[$1].kind == .counter { self.counter(metrics[$1], over: seconds, &$0) }
+            }
+            writer.array("Samples", metrics.indices) {
+                if metrics[$1].kind == .sample { self.sample(metrics[$1], over: seconds, &$0) }
+            }
         }
     }
 
@@ -113,7 +117,10 @@ struct MetricsHandlers {
         writer.object { writer in
             writer.field("Name", metric.name)
             writer.field("Count", count)
-            for (name, value) in values { writer.field(name, value) }
+            // Times are measured to a millionth of a millisecond.
+            for (name, value) in values {
+                writer.field(name, (0.001..<1e9).contains(value) ? (value * 1e6).rounded() / 1e6 : value)
+            }
             self.labels(metric, &writer)
         }
     }

@@ -3,6 +3,7 @@ import ClusterAPI
 import HTTPAPI
 import JSON
 import MeshPolicy
+import NIOCore
 import Pattern
 import Protocol
 import Registry
@@ -89,18 +90,41 @@ extension UserEvent {
 /// Remembers which events concern this node. Like in Consul's agents, that is decided once, when an event is first
 /// seen. So a service that is registered later does not get old events.
 final class EventDecisions: Sendable {
-    /// The decisions by event id, for all events that the cluster still stores.
-    private let verdicts = Mutex<[String: Bool]>([:])
+    /// By event id. A caller may see only some events, so an event that is missing in one list keeps its decision.
+    private let verdicts: Mutex<[String: (time: UInt64, applies: Bool)]> = Mutex([:])
 
-    func concerning(node: String, services: [LogService], among events: [UserEvent]) -> [UserEvent] {
+    /// - Parameter services: is called only if an event is new.
+    func concerning(node: String, among events: [UserEvent], _ services: () -> [LogService]) -> [UserEvent] {
         self.verdicts.withLock { verdicts in
-            var now: [String: Bool] = [:]
-            for event in events {
-                now[event.id] = verdicts[event.id] ?? event.concerns(node: node, services: services)
+            if verdicts.count > 3 * Int(UserEvent.kept) {
+                let oldest: UInt64 = verdicts.values.map(\.time).sorted(by: >)[Int(UserEvent.kept)]
+                // After a restore, the stored events may have the lowest times.
+                let listed: Set<String> = Set(events.map(\.id))
+                verdicts = verdicts.filter { $0.value.time > oldest || listed.contains($0.key) }
             }
-            verdicts = now
-            return events.filter { now[$0.id] == true }
+            var known: [LogService]?
+            return events.filter { event in
+                if let verdict = verdicts[event.id] { return verdict.applies }
+                known = known ?? services()
+                let applies: Bool = event.concerns(node: node, services: known ?? [])
+                verdicts[event.id] = (event.time, applies)
+                return applies
+            }
         }
+    }
+}
+
+/// Decodes the lists of a server. Each watcher of a node gets the same list, so the last one is kept.
+final class EventLists: Sendable {
+    private let last: Mutex<(body: ByteBuffer, events: [UserEvent])?> = Mutex(nil)
+
+    func events(in body: ByteBuffer) throws(JSONError) -> [UserEvent] {
+        if let last = self.last.withLock({ $0 }), last.body == body { return last.events }
+        guard case .array(let rows) = try JSONValue.parse(Array(buffer: body)) else { throw JSONError("not a list") }
+        var events: [UserEvent] = []
+        for row in rows { events.append(try UserEvent(row)) }
+        self.last.withLock { [events] in $0 = (body, events) }
+        return events
     }
 }
 

@@ -18,7 +18,7 @@ extension RouteTable {
         mesh: any MeshAPI = NoMesh(), doctor: any DoctorAPI = NoDoctor(), migration: ServerMigration? = nil
     ) -> RouteTable {
         let operators = OperatorRoutes(
-            agent: agent, snapshot: snapshot, debug: debug, host: { await process.host() },
+            snapshot: snapshot, debug: debug, host: { await process.host() },
             authority: { mesh.authority })
         let lists: [[Route]] = [
             FrequentRoutes.all,

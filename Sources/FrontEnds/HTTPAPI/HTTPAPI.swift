@@ -126,11 +126,15 @@ public final class HTTPAPI: Sendable {
         }
     }
 
+    private static let counterNames: [[String]] = RequestCounters.Part.allCases.map { part in
+        ["reads", "writes", "refused"].map { "serai.http.\(part.name).\($0)" }
+    }
+
     /// The metrics of the API itself.
     public var metrics: [Metric] {
         let counts: [Metric] = self.counters.snapshot().flatMap { part, count in
-            [("reads", count.reads), ("writes", count.writes), ("refused", count.refused)].map {
-                Metric(kind: .counter, name: "serai.http.\(part.name).\($0)", value: Double($1))
+            zip(Self.counterNames[part.rawValue], [count.reads, count.writes, count.refused]).map {
+                Metric(kind: .counter, name: $0, value: Double($1))
             }
         }
         let gauges: [Metric] = [

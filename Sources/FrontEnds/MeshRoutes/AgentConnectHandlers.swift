@@ -56,19 +56,18 @@ struct AgentConnectHandlers {
         let slot: Quota.Reservation = try api.startWaiting(request)
         defer { withExtendedLifetime(slot) {} }
         let time = options.index > 0 ? options.wait : api.settings.readTimeout
-        let work: @Sendable () async -> Result<((Value, UInt64), Bool), ClusterError> = {
-            let isHit: Bool = await credentials.isThere(service, after: options.index)
-            do throws(ClusterError) {
-                return .success((try await ask(credentials, options.index, time), isHit))
-            } catch {
+        let isHit: Bool = await credentials.isThere(service, after: options.index)
+        let work: @Sendable () async -> Result<(Value, UInt64), ClusterError> = {
+            do throws(ClusterError) { return .success(try await ask(credentials, options.index, time)) } catch {
                 return .failure(error)
             }
         }
-        let result = if let connection = request.connection { await connection.run(work) } else { await work() }
+        // Only a wait needs a task that the connection can cancel.
+        let result = if !isHit, let connection = request.connection { await connection.run(work) } else { await work() }
         if request.connection?.ending == .closed || Task.isCancelled { throw .clientGone }
         switch result {
         case .failure(let error): throw APIError(error)
-        case .success(let ((value, index), isHit)):
+        case .success(let (value, index)):
             var mark = ReadHeaders(index: index, knownLeader: true, lastContact: .zero)
             mark.cache = .init(isHit: isHit, age: .zero)
             return (value, mark)

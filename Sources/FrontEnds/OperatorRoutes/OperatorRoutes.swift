@@ -13,11 +13,11 @@ public struct OperatorRoutes {
     private let debug: DebugHandlers
 
     public init(
-        agent: any LocalAgentAPI, snapshot: any SnapshotAPI, debug: any DebugAPI,
+        snapshot: any SnapshotAPI, debug: any DebugAPI,
         host: @escaping @Sendable () async -> JSONValue, authority: @escaping @Sendable () -> MeshAuthorityService?
     ) {
-        self.health = ServerHealthHandlers(agent: agent)
-        self.figures = ServersHandlers(agent: agent, host: host)
+        self.health = ServerHealthHandlers()
+        self.figures = ServersHandlers(host: host)
         self.snapshots = SnapshotHandlers(snapshot: snapshot, authority: authority)
         self.debug = DebugHandlers(debug: debug)
     }

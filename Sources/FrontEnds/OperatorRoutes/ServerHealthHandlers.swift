@@ -10,11 +10,9 @@ import Units
 /// `/v1/operator/autopilot/health` and `/state`: the same servers in two formats (see Consul's API documentation,
 /// "Operator" and "Autopilot").
 struct ServerHealthHandlers {
-    let agent: any LocalAgentAPI
-
     /// The status is 429, with the same body, when the cluster is not healthy.
     func health(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let found = try await ServersHealth(api, self.agent)
+        let found = try await ServersHealth(api)
         return .json(request, status: found.isHealthy ? 200 : 429) { writer in
             writer.object { writer in
                 writer.field("Healthy", found.isHealthy)
@@ -41,14 +39,14 @@ struct ServerHealthHandlers {
     }
 
     func state(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        .json(request, encoding: ServerStates(try await ServersHealth(api, self.agent)))
+        .json(request, encoding: ServerStates(try await ServersHealth(api)))
     }
 }
 
 extension ServersHealth {
     /// It needs no leader.
-    init(_ api: HTTPAPI, _ agent: any LocalAgentAPI) async throws(APIError) {
+    init(_ api: HTTPAPI) async throws(APIError) {
         let status: PeerRaftStatus = try await OperatorHandlers.status(api)
-        self.init(status, try api.server.currentView?.registry, version: await agent.description().version)
+        self.init(status, try api.server.currentView?.registry, version: SeraiVersion.ofConsul)
     }
 }

@@ -8,7 +8,6 @@ import Units
 
 /// The figures of all servers in one answer, for the web interface.
 struct ServersHandlers {
-    let agent: any LocalAgentAPI
     /// Describes the machine, as `/v1/agent/host` does.
     let host: @Sendable () async -> JSONValue
 
@@ -22,7 +21,7 @@ struct ServersHandlers {
 
     /// All servers from the leader's point of view, each with its own figures. Those of a server that does not answer are null.
     func all(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let found = try await ServersHealth(api, self.agent)
+        let found = try await ServersHealth(api)
         let server = try api.server
         let (here, question) = (api.cluster.identity.nodeUUID, api.question(Self.path, for: request))
         let figures = await withTaskGroup(of: (String, JSONValue).self) { group in

@@ -19,7 +19,9 @@ public struct ServiceIdentity: Sendable, Hashable {
 
     /// Nil for any text that is not among `uris`.
     public init?(uri: String) {
-        let parts = uri.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        let parts = Array(uri.utf8).split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map {
+            String(decoding: $0, as: UTF8.self)
+        }
         guard parts.count == 9, parts[0] == "spiffe:", parts[1].isEmpty, parts[3] == "ns", parts[4] == "default",
             parts[5] == "dc", parts[7] == "svc", !parts[2].isEmpty, !parts[6].isEmpty, !parts[8].isEmpty
         else { return nil }

@@ -50,7 +50,7 @@ public struct CatalogPlan: Sendable {
     let serai: Registry
 
     static let leaseCheck: String = ConsulNode.leaseCheckID
-    static let gossipCheck: String = NameHolder.gossipCheckID
+    static let gossipCheck: String = Registry.gossipCheckID
 
     /// - Parameters:
     ///   - returned: the contested nodes that have been so for a while. Serai's agent is gone there, though its lease lasts.

@@ -142,7 +142,7 @@ extension RunningAgent {
     static func nodeMeta(_ configuration: AgentConfiguration) -> [String: String] {
         var meta = configuration.nodeMeta
         meta["consul-network-segment"] = ""
-        meta["consul-version"] = ReplicaVersion.reported
+        meta["consul-version"] = SeraiVersion.ofConsul
         meta[SeraiVersion.metaKey] = SeraiVersion.number
         return meta
     }

@@ -99,7 +99,7 @@ public final class RunningAgent: Sendable {
         self.node.logger.info(
             "Serai agent running",
             metadata: [
-                "version": "\(ReplicaVersion.reported)", "serai_version": "\(SeraiVersion.number)",
+                "version": "\(SeraiVersion.ofConsul)", "serai_version": "\(SeraiVersion.number)",
                 "node": "\(identity.nodeName)", "id": "\(identity.nodeUUID)",
                 "datacenter": "\(identity.datacenter)", "server": "\(configuration.server)",
                 "http": places(configuration.httpAddresses, configuration.ports.http),

@@ -4,7 +4,6 @@ import Glibc
 import MeshCommands
 import MigrationCommands
 import Processes
-import Replica
 import Terminal
 import Units
 
@@ -162,10 +161,10 @@ public struct Serai: AsyncParsableCommand {
 enum Version {
     /// When called as `consul`, the program reports a Consul version, because other programs compare it with Consul's releases.
     static let isConsul = Invocation.programName == "consul"
-    static var shown: String { self.isConsul ? ReplicaVersion.reported : SeraiVersion.number }
+    static var shown: String { self.isConsul ? SeraiVersion.ofConsul : SeraiVersion.number }
     static var text: String {
         self.isConsul
-            ? "Consul v\(ReplicaVersion.reported)\nSerai v\(SeraiVersion.number)" : "Serai v\(SeraiVersion.number)"
+            ? "Consul v\(SeraiVersion.ofConsul)\nSerai v\(SeraiVersion.number)" : "Serai v\(SeraiVersion.number)"
     }
 }
 

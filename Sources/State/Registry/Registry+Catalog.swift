@@ -351,6 +351,7 @@ extension Registry {
         let earlier = self.checks.get(key)
         self.checks.set(key, check.pooled())
         self.agentCount += (check.id == Self.agentCheckID ? 1 : 0) - (earlier?.id == Self.agentCheckID ? 1 : 0)
+        if earlier == nil, check.isOfMember { self.memberChecks.insert(self.checks.storedKey(key), into: ByteKey([])) }
         if let group = earlier?.followedSessions { self.checksBySession.remove(key, from: group) }
         if let group = check.followedSessions { self.checksBySession.insert(self.checks.storedKey(key), into: group) }
         let isMoved = !(earlier.map { sameFolded($0.serviceID, check.serviceID) } ?? false)
@@ -372,6 +373,7 @@ extension Registry {
     mutating func unloadCheck(_ key: ByteKey) -> HealthCheck? {
         guard let check = self.checks.remove(key) else { return nil }
         if check.id == Self.agentCheckID { self.agentCount -= 1 }
+        if check.isOfMember { self.memberChecks.remove(key, from: ByteKey([])) }
         if let group = check.followedSessions { self.checksBySession.remove(key, from: group) }
         self.checksByStatus.removeExisting(key, from: check.status.key)
         self.checksByService.removeExisting(key, from: onNodeKey(check.node, check.serviceID))

@@ -153,6 +153,7 @@ extension Registry {
         self.checksByService = restored.checksByService
         self.checksBySession = restored.checksBySession
         self.agentCount = restored.agentCount
+        self.memberChecks = restored.memberChecks
         self.documents = restored.documents
         self.mentions = restored.mentions
         self.documentAliases = restored.documentAliases

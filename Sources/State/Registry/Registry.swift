@@ -49,6 +49,8 @@ public struct Registry: Sendable {
     var checksBySession = GroupIndex()
     /// The number of nodes that have the check of an agent.
     var agentCount: Int = 0
+    /// The checks that say whether an agent is alive, in one group.
+    var memberChecks = GroupIndex()
 
     var tableIndexes = TableIndexes()
     /// The index of the last change of each service that has instances.

@@ -150,7 +150,7 @@ extension Replica {
         register.service.port = UInt32(port)
         register.service.weightPassing = 1
         register.service.weightWarning = 1
-        register.service.meta = ["non_voter": "false", "raft_version": "3", "version": ReplicaVersion.reported]
+        register.service.meta = ["non_voter": "false", "raft_version": "3", "version": SeraiVersion.ofConsul]
         if !self.registry.hasCheck(Self.serfHealth, onNode: member.name) {
             register.checks = [Self.healthCheck(of: member.name, alive: true)]
         }
@@ -189,9 +189,4 @@ extension LogCommand {
             for index in batch.commands.indices { self.batch.commands[index].add(check, to: node) }
         }
     }
-}
-
-/// The version that Serai reports to clients. They enable features depending on Consul's version.
-public enum ReplicaVersion {
-    public static let reported = "1.22.1"
 }

@@ -18,6 +18,18 @@ import Testing
         }
     }
 
+    @Test func eachFractionIsWrittenInItsShortestForm() {
+        var random = SeededGenerator(seed: Mutations.seed)
+        for _ in 0..<20_000 {
+            let value = Double(random.next() >> (10 + random.below(54))) / random.pick([10, 1e3, 1e6, 1e7, 3, -1e6])
+            if value == value.rounded() { continue }
+            var writer = JSONWriter()
+            writer.number(value)
+            let text = writer.text()
+            #expect(text == "\(value)")
+        }
+    }
+
     @Test func valuesKeepOrderNumbersAndRepetitions() throws {
         let text = #"{"b":[1,-2.5e+3,18446744073709551615],"a":{"x":null},"b":true,"":false}"#
         let value = try JSONValue.parse(" \n\t" + text + " trailing")

@@ -52,6 +52,15 @@ import Testing
         #expect(await self.fixture.eventNames() == ["late"])
     }
 
+    @Test func aListOfOtherEventsChangesNoDecision() async {
+        _ = await self.fixture.put("/v1/event/fire/early?service=web")
+        _ = await self.fixture.put("/v1/event/fire/a%20b%2Bc")
+        #expect(await self.fixture.eventNames() == ["a b+c"])
+        #expect(await self.fixture.eventNames("?name=a%20b%2Bc") == ["a b+c"])
+        await self.fixture.register("web")
+        #expect(await self.fixture.eventNames() == ["a b+c"])
+    }
+
     @Test func aListWaitsForTheNextEventThatConcernsTheNode() async throws {
         let fixture = self.fixture
         let empty = await fixture.get("/v1/event/list")

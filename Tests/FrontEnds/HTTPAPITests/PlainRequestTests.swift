@@ -13,6 +13,7 @@ import Testing
         "GET /v1/kv/a/b?consistent&x=%20 HTTP/1.1\r\nHost: 127.0.0.1:8500\r\nUser-Agent: curl/8\r\nAccept: */*\r\n\r\n",
         "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nConnection: Keep-Alive\r\ncontent-length: 5\r\nX-Consul-Token: t\r\n\r\nhello",
         "DELETE /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\nAuthorization: Bearer a b\r\n\r\n",
+        "POST /v1/acl/login HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}",
         "GET / HTTP/1.1\r\nHost: x\r\nContent-Length: 02\r\n\r\nab",
     ]
     private static let pieces = [

@@ -34,11 +34,8 @@ public enum NameHolder: Sendable {
     private static func hadConsulAgent(_ node: Node, in registry: Registry) -> Bool {
         guard node.meta[Self.markOfAgents] != nil, registry.indexOffset > 0 else { return false }
         return node.createIndex <= registry.highestImportedIndex
-            || registry.check(Self.gossipCheckID, onNode: node.name) != nil
+            || registry.check(Registry.gossipCheckID, onNode: node.name) != nil
     }
-
-    /// The check that has the status of Consul's `serfHealth` in Serai. Serai would let a check with that name expire.
-    public static let gossipCheckID: String = "consulSerfHealth"
 
     /// Consul gives this key to the metadata of each node that has an agent.
     public static let markOfAgents: String = "consul-network-segment"

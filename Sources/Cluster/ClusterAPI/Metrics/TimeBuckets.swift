@@ -22,7 +22,9 @@ struct TimeBuckets: Sendable, Equatable {
     mutating func add(_ other: TimeBuckets) {
         guard !other.counts.isEmpty else { return }
         self.makeRoom()
-        for position in other.counts.indices { self.counts[position] += other.counts[position] }
+        self.counts.withUnsafeMutableBufferPointer { counts in
+            for position in other.counts.indices { counts[position] &+= other.counts[position] }
+        }
     }
 
     mutating func clear() {

@@ -31,7 +31,9 @@ public struct PlainRequest {
 
     private static func read(_ scanner: inout Scanner) -> (head: HTTPRequestHead, headBytes: Int, bodyBytes: Int)? {
         let method: HTTPMethod? =
-            scanner.skip("GET ") ? .GET : scanner.skip("PUT ") ? .PUT : scanner.skip("DELETE ") ? .DELETE : nil
+            scanner.skip("GET ")
+            ? .GET
+            : scanner.skip("PUT ") ? .PUT : scanner.skip("DELETE ") ? .DELETE : scanner.skip("POST ") ? .POST : nil
         let target = scanner.read { $0 > 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "#") }
         guard let method, target.first == UInt8(ascii: "/"), scanner.skip(" HTTP/1.1\r\n") else { return nil }
         var headers: [(String, String)] = []

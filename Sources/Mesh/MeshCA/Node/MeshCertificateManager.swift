@@ -1,6 +1,7 @@
 import Certificates
 import ClusterAPI
 import Logging
+import Synchronization
 import Threads
 import Units
 
@@ -41,7 +42,9 @@ public actor MeshCertificateManager: MeshCredentials {
     let logger: Logger
 
     var entries: [String: Entry] = [:]
-    var cached: MeshRoots?
+    var cached: MeshRoots? { didSet { self.publishRoots() } }
+    /// `cached`, once the manager follows the roots. Each authorization reads it, so it must not queue for the actor.
+    private let followedRoots: Mutex<MeshRoots?> = Mutex(nil)
     /// Why the last request for the roots failed.
     var rootsError: ClusterError?
     /// The index of the newest leaf.
@@ -130,6 +133,16 @@ public actor MeshCertificateManager: MeshCredentials {
     func beUsed() {
         guard self.following == nil, !self.isStopped else { return }
         self.following = Task { [weak self] in await self?.followRoots() }
+        self.publishRoots()
+    }
+
+    private func publishRoots() {
+        let roots: MeshRoots? = self.following == nil ? nil : self.cached
+        self.followedRoots.withLock { $0 = roots }
+    }
+
+    private nonisolated func readyRoots(after index: UInt64) -> MeshRoots? {
+        self.followedRoots.withLock { index == 0 || $0?.index != index ? $0 : nil }
     }
 
     /// The cluster has begun another history, and may have another CA. The manager asks for the roots without an index, and
@@ -232,7 +245,12 @@ public actor MeshCertificateManager: MeshCredentials {
         .refused(.notFound, "no service \"\(service)\" is registered with this agent")
     }
 
-    public func roots(after index: UInt64, timeout: Nanoseconds) async throws(ClusterError) -> MeshRoots {
+    public nonisolated func roots(after index: UInt64, timeout: Nanoseconds) async throws(ClusterError) -> MeshRoots {
+        if let roots = self.readyRoots(after: index) { return roots }
+        return try await self.waitForRoots(after: index, timeout: timeout)
+    }
+
+    private func waitForRoots(after index: UInt64, timeout: Nanoseconds) async throws(ClusterError) -> MeshRoots {
         self.beUsed()
         let deadline = self.surroundings.now() + timeout
         while true {
@@ -246,7 +264,12 @@ public actor MeshCertificateManager: MeshCredentials {
         }
     }
 
-    public func isThere(_ service: String?, after index: UInt64) async -> Bool {
+    public nonisolated func isThere(_ service: String?, after index: UInt64) async -> Bool {
+        if service == nil, self.readyRoots(after: index) != nil { return true }
+        return await self.isCached(service, after: index)
+    }
+
+    private func isCached(_ service: String?, after index: UInt64) -> Bool {
         let found = service.map { self.valid($0.asciiLowercased)?.index } ?? self.cached?.index
         return found.map { index == 0 || $0 != index } ?? false
     }

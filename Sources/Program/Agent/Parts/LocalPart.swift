@@ -3,7 +3,6 @@ import ClusterAPI
 import Files
 import HealthChecks
 import LocalAgent
-import NIOPosix
 import Storage
 import Units
 
@@ -12,7 +11,7 @@ import Units
 struct LocalPart: NodePart {
     private let agent: LocalAgent
     private let store: LocalStore
-    private let dataDirectory: String
+    private let disk: SystemGauges
 
     /// - Parameter hasTakenOver: true if the store has just got the registrations of Consul's agent.
     static func agent(
@@ -37,7 +36,10 @@ struct LocalPart: NodePart {
     init(_ node: NodeContext, agent: LocalAgent, store: LocalStore) {
         self.agent = agent
         self.store = store
-        self.dataDirectory = node.configuration.dataDirectory
+        self.disk = SystemGauges { [directory = node.configuration.dataDirectory] in
+            guard let disk = DiskSpace(of: directory) else { return [] }
+            return [.gauge("serai.disk.free_bytes", disk.free), .gauge("serai.disk.size_bytes", disk.size)]
+        }
     }
 
     func start() async throws { try await self.agent.start(holdsChecks: true) }
@@ -54,9 +56,7 @@ struct LocalPart: NodePart {
     /// The machine's disk and clock, and how many of its services and checks the catalog lacks.
     func metrics() async -> [Metric] {
         var metrics: [Metric] = [.gauge("serai.sync.pending", await self.agent.outOfSync())]
-        if let disk = try? await NIOThreadPool.singleton.runIfActive({ DiskSpace(of: self.dataDirectory) }) {
-            metrics += [.gauge("serai.disk.free_bytes", disk.free), .gauge("serai.disk.size_bytes", disk.size)]
-        }
+        metrics += await self.disk.current()
         return metrics + [.gauge("serai.clock.seconds", SystemClock.wallTime() / 1_000_000_000)]
     }
 

@@ -55,9 +55,9 @@ final class ProcessControl: ProcessControlAPI, NodePart {
         let registry = view.registry
         let lost: Set<String> = view.knownLeader ? [] : await Self.unreachableServers(of: server)
         var members: [Member] = []
-        for node in registry.allNodes().value {
-            guard let health = registry.check(Registry.agentCheckID, onNode: node.name) else {
-                if !wide, let gossip = registry.check(NameHolder.gossipCheckID, onNode: node.name) {
+        for (node, isAlive, runsConsul) in registry.members() {
+            if runsConsul {
+                if !wide {
                     members.append(
                         Member(
                             name: node.name, address: node.address, port: self.configuration.ports.gossip,
@@ -65,7 +65,7 @@ final class ProcessControl: ProcessControlAPI, NodePart {
                                 ("build", "consul"), ("dc", node.datacenter), ("id", node.id), ("role", "node"),
                                 ("segment", ""), ("vsn", "2"),
                             ],
-                            status: gossip.status == .critical ? .failed : .alive))
+                            status: isAlive ? .alive : .failed))
                 }
                 continue
             }
@@ -74,7 +74,7 @@ final class ProcessControl: ProcessControlAPI, NodePart {
             members.append(
                 self.member(
                     (node.name, node.address, node.datacenter, node.id), version: node.meta[SeraiVersion.metaKey],
-                    isAlive: health.status != .critical && !lost.contains(node.id),
+                    isAlive: isAlive && !lost.contains(node.id),
                     serverPort: service?.port, wide: wide))
         }
         return members.sorted { $0.name < $1.name }
@@ -92,7 +92,7 @@ final class ProcessControl: ProcessControlAPI, NodePart {
         serverPort: UInt32?, wide: Bool
     ) -> Member {
         var tags: [(name: String, value: String)] = [
-            ("acls", self.callers.isEnabled ? "1" : "0"), ("build", "\(ReplicaVersion.reported):serai"),
+            ("acls", self.callers.isEnabled ? "1" : "0"), ("build", "\(SeraiVersion.ofConsul):serai"),
             ("dc", node.datacenter), ("id", node.id),
         ]
         if let serverPort {
@@ -121,7 +121,7 @@ final class ProcessControl: ProcessControlAPI, NodePart {
         var stats: [(section: String, values: [(name: String, value: String)])] = [("agent", agent)]
         let build: [(name: String, value: String)] = [
             ("prerelease", ""), ("revision", "serai"), ("serai_version", SeraiVersion.number),
-            ("version", ReplicaVersion.reported),
+            ("version", SeraiVersion.ofConsul),
         ]
         stats.append(("build", build))
         switch self.role {
@@ -151,7 +151,7 @@ final class ProcessControl: ProcessControlAPI, NodePart {
         }
         stats.append(("runtime", Self.runtime))
         var description = AgentDescription(
-            version: ReplicaVersion.reported, revision: "serai", buildDate: "2026-01-01T00:00:00Z",
+            version: SeraiVersion.ofConsul, revision: "serai", buildDate: "2026-01-01T00:00:00Z",
             sessionTTLMinimum: self.configuration.http.sessionTTLMinimum, grpcPort: self.configuration.ports.grpc ?? -1,
             grpcTLSPort: self.configuration.ports.grpcTLS ?? -1, connectEnabled: true, stats: stats,
             nodeMeta: self.nodeMeta.withLock { $0 }.merging(["consul-network-segment": ""]) { $1 })

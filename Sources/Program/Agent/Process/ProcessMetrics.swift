@@ -2,14 +2,18 @@ import Allocator
 import Files
 import Glibc
 import LocalAgent
-import NIOPosix
 
 /// Metrics about this process: those of the standard Prometheus client libraries, which dashboards and alerts use, and
 /// those of Consul.
 public enum ProcessMetrics {
-    /// Reads from `/proc`, so it runs on threads that may block and not on those that serve requests.
+    private static let gauges = SystemGauges { ProcessMetrics.all }
+
     public static func collect() async -> [Metric] {
-        (try? await NIOThreadPool.singleton.runIfActive { self.all }) ?? []
+        let seconds: Double = self.processorSeconds
+        return [
+            Metric(kind: .counter, name: "process.cpu_seconds", value: seconds),
+            Metric(kind: .counter, name: "serai.process.cpu_seconds", value: seconds),
+        ] + (await self.gauges.current())
     }
 
     private static var all: [Metric] {
@@ -18,8 +22,6 @@ public enum ProcessMetrics {
         let memory = (OpenFile.text(of: "/proc/self/statm") ?? "").split(separator: " ").prefix(3)
             .map { (Double($0) ?? 0) * page }
         var metrics = [
-            Metric(kind: .counter, name: "process.cpu_seconds", value: self.processorSeconds),
-            Metric(kind: .counter, name: "serai.process.cpu_seconds", value: self.processorSeconds),
             Metric(kind: .gauge, name: "process.max_fds", value: self.limit(RLIMIT_NOFILE)),
             Metric(kind: .gauge, name: "process.virtual_memory_max_bytes", value: self.limit(RLIMIT_AS)),
         ]
