@@ -74,7 +74,11 @@ extension Replica {
                 "apply \(entry.index) after \(self.registry.appliedIndex)")
             let pending = self.takeProposal(at: entry, into: &directives)
             switch entry.payload {
-            case .noop, .configuration:
+            case .configuration(let next):
+                let removed: [Member] = self.raft.configuration(at: entry.index.previous).0.members(removedBy: next)
+                self.registry.applyConfiguration(
+                    removing: removed.map { ($0.id, $0.name) }, at: entry.index, term: entry.term)
+            case .noop:
                 self.registry.applyEmpty(at: entry.index, term: entry.term)
             case .command(let bytes):
                 self.bytesSinceSnapshot += UInt64(bytes.count)

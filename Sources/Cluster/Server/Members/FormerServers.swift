@@ -3,6 +3,7 @@ import Units
 
 /// The servers that have left the committed configuration. Their old disks could form a quorum again, so the leader revokes them.
 /// Each server derives this list from its Raft log, because a leader may die between a removal and its revocation.
+/// From `Registry.revokingRemovalsLevel` on, the removal itself revokes.
 ///
 /// A replacement at the same address is left to `ReplacementFinder`, because its disk may only be late.
 public struct FormerServers: Sendable {
@@ -10,7 +11,7 @@ public struct FormerServers: Sendable {
     public private(set) var index: LogIndex = .zero
     /// Some of them may have been revoked since that configuration.
     public private(set) var members: [Member] = []
-    private var known: [Member] = []
+    private var known: Configuration = .empty
 
     public init() {}
 
@@ -26,12 +27,9 @@ public struct FormerServers: Sendable {
             end = LogIndex(index.rawValue - 1)
         }
         for (configuration, index) in unread.reversed() {
-            let present: [Member] = configuration.allMembers
-            self.members += self.known.filter { old in
-                !present.contains { $0.name == old.name && $0.address == old.address }
-            }
+            self.members += self.known.members(removedBy: configuration)
             self.members.removeAll { configuration.contains($0.id) || isRevoked($0.id) }
-            self.known = present
+            self.known = configuration
             self.index = index
         }
     }

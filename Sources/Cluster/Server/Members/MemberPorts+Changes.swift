@@ -4,6 +4,8 @@ import Logging
 import NodeParts
 import Protocol
 import Raft
+import RaftRecovery
+import Registry
 import Replica
 import Transport
 import Units
@@ -56,7 +58,11 @@ extension MemberPorts {
             let response = await self.send(request, to: voter.address, timeout: .seconds(2))
             if response?.error.isEmpty == true { return true }
         }
-        return false
+        // Once the removal has revoked this server, a refusal is the only answer that it gets.
+        guard let level = self.currentView?.registry.featureLevel, level >= Registry.revokingRemovalsLevel else {
+            return false
+        }
+        return await self.surveyOthers().isRemoved
     }
 
     private func askLeader(_ admin: PeerRaftAdmin, at address: String) async -> PeerResponse? {

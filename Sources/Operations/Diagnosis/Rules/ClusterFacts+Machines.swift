@@ -94,7 +94,7 @@ extension ClusterFacts {
         self.finding(
             "writes-lost", .critical, "A server serves nothing, because the disk of another one was rolled back",
             remedy:
-                "Start all servers that are down. It joins again when the others have a quorum without it. If those are lost for good, "
+                "Start all servers that are down. It joins again when the others have a quorum without it. If no leader lasts, "
                 + "choose a side. This server has the writes from before the rollback, and the others have those since. Stop "
                 + "all servers, and run serai operator raft recover on the one whose writes you keep.",
             command: { _ in Words.showLog }
