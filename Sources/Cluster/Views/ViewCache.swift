@@ -152,6 +152,8 @@ public actor ViewCache {
     /// last follower.
     public func removeUnused(at now: Instant) {
         self.differences.removeUnused()
+        // The last round of a busy topic would keep its whole state until the next request.
+        if now.rawValue / Self.round > self.presentRound { self.shared = nil }
         for place in self.entries.values.indices {
             while let first = self.entries.values[place].older.first, first.replaced <= self.aged {
                 self.rows -= self.entries.values[place].older.removeFirst().version.part.rowCount

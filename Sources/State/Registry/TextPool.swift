@@ -4,7 +4,7 @@ import Units
 /// Keeps one copy of strings and lists that many rows share: names, tags, meta, check outputs. The pool has a fixed
 /// size. A new string replaces the old one in its slot, so unused strings disappear. The pool affects only where a
 /// row's bytes are stored, not the row's content.
-final class TextPool: Sendable {
+public final class TextPool: Sendable {
     /// One pool for the whole process. Only the thread that applies entries and the loading of snapshots use it.
     static let shared = TextPool()
 
@@ -22,6 +22,9 @@ final class TextPool: Sendable {
     }
 
     private let places = Mutex(Places())
+
+    /// Frees the strings of rows that are gone. Existing rows go on sharing theirs, and later rows share a new copy.
+    public static func removeAll() { TextPool.shared.places.withLock { $0 = Places() } }
 
     func text(_ text: String) -> String {
         // Swift stores strings of up to 15 bytes inline, so sharing them saves nothing.

@@ -1,6 +1,7 @@
 import Allocator
 import NIOCore
 import NIOPosix
+import Registry
 import Threads
 
 /// jemalloc returns free pages to the system by itself. But one block in a thread's cache keeps its page, and a cache shrinks
@@ -11,9 +12,17 @@ enum HeapPages {
         ThreadCache.install { allocator_flush_thread_cache() }
         var settled: Int = 0
         var roundsLeft: Int = 0
+        var peak: Int = 0
         while (try? await Task.sleep(nanoseconds: 30_000_000_000)) != nil {
+            let allocated: Int = allocator_allocated_bytes()
+            peak = max(peak, allocated)
+            // The pooled strings of a peak are small, but they are spread over its pages.
+            if isServer, allocated < peak / 3 * 2 {
+                TextPool.removeAll()
+                peak = allocated
+            }
             // A pool chooses the thread, so one round may miss some.
-            if abs(allocator_allocated_bytes() - settled) >= 1 << 20 { roundsLeft = 3 }
+            if abs(allocated - settled) >= 1 << 20 { roundsLeft = 3 }
             if roundsLeft == 0 { continue }
             roundsLeft -= 1
             await self.flush(MultiThreadedEventLoopGroup.singleton)
