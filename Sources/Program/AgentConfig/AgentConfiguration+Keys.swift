@@ -204,7 +204,8 @@ enum ConfigurationKeys {
             "raft.snapshot_threshold", .count(\.replica.snapshotThreshold, .atLeast(16)), default: "65536",
             "entries between two snapshots; with more than twice as many rows in the state, half the number of rows. "
                 + "Fewer are enough if they have 256 MiB and are larger than the last snapshot. From 131,072 rows on, an "
-                + "eighth of this value is enough when the last snapshot is 40 s old for each 100,000 rows; only in Serai",
+                + "eighth of this value is enough when the last snapshot is 40 s old for each 100,000 rows. From 16,384 "
+                + "rows on, a 32nd may be enough while the log is quiet; only in Serai",
             alias: "raft_snapshot_threshold"),
         .live(
             "raft.trailing_logs", .count(\.replica.trailingLogs, .notNegative), default: "10240",
