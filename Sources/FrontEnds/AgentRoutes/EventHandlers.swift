@@ -83,14 +83,15 @@ struct EventHandlers {
         }
     }
 
-    /// - Parameter name: empty for all.
+    /// - Parameter name: empty for all. Events for a service always come, because the agent decides about them at first sight.
     private func events(named name: String, in registry: Registry) -> Answer<[UserEvent]> {
         let documents = registry.documents(UserEvent.kind)
         let events: [UserEvent] = DecodedDocuments.value(of: documents.value) {
             documents.value.compactMap { UserEvent($0) }.sorted { ($0.time, $0.id) < ($1.time, $1.id) }
         }
         return Answer(
-            value: name.isEmpty ? events : events.filter { $0.name == name }, index: documents.index,
+            value: name.isEmpty ? events : events.filter { $0.name == name || !$0.serviceFilter.isEmpty },
+            index: documents.index,
             watch: documents.watch)
     }
 

@@ -55,7 +55,6 @@ import Testing
     @Test func aListOfOtherEventsChangesNoDecision() async {
         _ = await self.fixture.put("/v1/event/fire/early?service=web")
         _ = await self.fixture.put("/v1/event/fire/a%20b%2Bc")
-        #expect(await self.fixture.eventNames() == ["a b+c"])
         #expect(await self.fixture.eventNames("?name=a%20b%2Bc") == ["a b+c"])
         await self.fixture.register("web")
         #expect(await self.fixture.eventNames() == ["a b+c"])

@@ -109,7 +109,7 @@ extension AgentService {
                 continue
             }
             let version: ViewCache.Version = await self.ports.viewCache.version(of: topic, in: registry)
-            if version.part.index == hash.index, version.digest == Array(hash.digest) {
+            if version.part.index == hash.index || topic.hasSharedIndex, version.digest == Array(hash.digest) {
                 response.view.unchanged.append(UInt32(place))
             }
         }
