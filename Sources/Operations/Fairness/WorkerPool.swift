@@ -48,6 +48,9 @@ public final class WorkerPool: Sendable {
     /// The part of a processor from which an account is heavy.
     private static var heavyShare: Double { 0.05 }
 
+    /// A batch ends after the job with which it has used this CPU time.
+    private static var batchSeconds: Double { 0.001 }
+
     private let threadsOfLane: Int
     /// One more, so that one costly route does not hold up the other requests of its account.
     private var threadsOfGroup: Int { self.threadsOfLane + 1 }
@@ -138,13 +141,19 @@ public final class WorkerPool: Sendable {
 
     private func work(_ inbox: Inbox<Turn>) {
         var stint = Stint()
+        let batch = JobBatch()
         while let given = inbox.take(timeout: .seconds(3600)) {
             var next: Turn? = given.first
+            var held: Double = 0
             while let turn = next {
                 let seconds: Double = stint.run(in: turn.lane) {
-                    turn.job.runSynchronously(on: turn.lane.asUnownedTaskExecutor())
+                    batch.run(turn.job, on: turn.lane.asUnownedTaskExecutor())
                 }
                 next = self.finish(turn, seconds: seconds, inbox)
+                held += seconds
+                if next?.lane === turn.lane, held < Self.batchSeconds { continue }
+                batch.end()
+                held = 0
             }
         }
     }

@@ -320,11 +320,11 @@ public actor LocalAgent: LocalAgentAPI {
 
     // MARK: - Requests for the whole agent
 
-    public func members(wide: Bool) async -> [Member] { await self.process.members(wide: wide) }
+    public nonisolated func members(wide: Bool) async -> [Member] { await self.process.members(wide: wide) }
     public func description() async -> AgentDescription {
         await self.process.description(outOfSync: self.outOfSync())
     }
-    public func metrics() async -> [Metric] { await self.process.metricsOfNode() }
+    public nonisolated func metrics() async -> [Metric] { await self.process.metricsOfNode() }
 
     public func join(_ address: String) async throws(LocalAgentError) { try await self.process.join(address) }
     public func leave() async throws(LocalAgentError) { try await self.process.leave() }

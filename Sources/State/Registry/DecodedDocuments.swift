@@ -97,9 +97,8 @@ public enum DecodedDocuments {
     /// `String`'s own equality also holds for some strings with different bytes. A kind is ASCII.
     private static func areSame(_ left: [Document], _ right: [Document]) -> Bool {
         left.elementsEqual(right) { (left: Document, right: Document) -> Bool in
-            left == right && left.name.utf8.elementsEqual(right.name.utf8)
-                && left.alias.utf8.elementsEqual(right.alias.utf8)
-                && Self.name(of: left.owner).utf8.elementsEqual(Self.name(of: right.owner).utf8)
+            left == right && sameBytes(left.name, right.name) && sameBytes(left.alias, right.alias)
+                && sameBytes(Self.name(of: left.owner), Self.name(of: right.owner))
         }
     }
 

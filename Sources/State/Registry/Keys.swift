@@ -69,6 +69,16 @@ func sameFolded(_ left: String, _ right: String) -> Bool {
     return left.utf8.elementsEqual(right.utf8) { foldedASCII($0) == foldedASCII($1) }
 }
 
+/// `String` takes some texts with different bytes for equal, and its `utf8` view is slow to compare.
+func sameBytes(_ left: String, _ right: String) -> Bool {
+    var (left, right): (String, String) = (left, right)
+    return left.withUTF8 { left in
+        right.withUTF8 { right in
+            left.count == right.count && (left.baseAddress == right.baseAddress || left.elementsEqual(right))
+        }
+    }
+}
+
 /// Compares eight bytes at a time, from the end, because most names begin alike. Both buffers must have the same length.
 private func sameFolded(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Bool {
     var end = left.count

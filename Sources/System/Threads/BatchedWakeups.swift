@@ -10,12 +10,14 @@ public final class BatchedWakeups {
     private var waiting: [(loop: any EventLoop, tasks: [@Sendable () -> Void])] = []
 
     /// Leads to the object that gathers on this thread, if there is one.
-    private static let key: pthread_key_t = {
+    private static let key: pthread_key_t = BatchedWakeups.newKey()
+
+    static func newKey() -> pthread_key_t {
         var key = pthread_key_t()
         let result = pthread_key_create(&key, nil)
         invariant(result == 0, "pthread_key_create failed with \(result)")
         return key
-    }()
+    }
 
     public init() {}
 
@@ -25,6 +27,10 @@ public final class BatchedWakeups {
         pthread_setspecific(Self.key, Unmanaged.passUnretained(self).toOpaque())
         body()
         pthread_setspecific(Self.key, nil)
+        self.flush()
+    }
+
+    func flush() {
         for (loop, tasks) in self.waiting { loop.execute { for task in tasks { task() } } }
         self.waiting.removeAll(keepingCapacity: true)
     }
@@ -33,7 +39,7 @@ public final class BatchedWakeups {
         pthread_getspecific(Self.key).map { Unmanaged.fromOpaque($0).takeUnretainedValue() }
     }
 
-    fileprivate func add(_ task: @escaping @Sendable () -> Void, for loop: any EventLoop) {
+    func add(_ task: @escaping @Sendable () -> Void, for loop: any EventLoop) {
         if let place = self.waiting.indices.first(where: { self.waiting[$0].loop === loop }) {
             self.waiting[place].tasks.append(task)
         } else {

@@ -9,7 +9,8 @@ public final class EventLoopExecutor: TaskExecutor {
 
     public func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
-        self.loop.hop { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
+        let task: @Sendable () -> Void = { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
+        if JobBatch.current?.hold(job, for: self.loop, task) != true { self.loop.hop(task) }
     }
 }
 

@@ -102,6 +102,10 @@ final class ReplicaLoop: Sendable {
     /// Passes on a request. If it returns false, the request was refused and gets no reply.
     func ask(_ item: LoopItem) -> Bool {
         guard self.isRunning, self.shares.admit(item) else { return false }
+        if let batch = JobBatch.current {
+            batch.atEnd { self.inbox.wake() }
+            return self.inbox.post(item, wakes: false)
+        }
         guard let eventLoop = MultiThreadedEventLoopGroup.currentEventLoop else { return self.inbox.post(item) }
         guard self.inbox.post(item, wakes: false) else { return false }
         if case .messages = item { self.wakeForRaft(after: eventLoop) } else { self.wake(after: eventLoop) }
