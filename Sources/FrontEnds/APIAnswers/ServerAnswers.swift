@@ -6,23 +6,35 @@ import Registry
 import Units
 
 /// `/v1/agent/members`
-public struct MemberRow: Codable, Sendable {
+public struct MemberRow: Decodable, Sendable {
     public var Name: String
     public var Addr: String
     public var Port: Int
     public var Tags: JSONMap<String>
     public var Status: Int
-    // The versions of Serf's protocol in Consul. They are constants, because Serai does not use Serf.
-    @WriteOnly var ProtocolMin: Int? = 1
-    @WriteOnly var ProtocolMax: Int? = 5
-    public var ProtocolCur: Int? = 2
-    @WriteOnly var DelegateMin: Int? = 2
-    @WriteOnly var DelegateMax: Int? = 5
-    @WriteOnly var DelegateCur: Int? = 4
+    public var ProtocolCur: Int?
 
-    public init(_ member: Member) {
-        (self.Name, self.Addr, self.Port) = (member.name, member.address, member.port)
-        (self.Tags, self.Status) = (JSONMap(member.tags), Int(member.status.rawValue))
+    /// The list can have thousands of rows, so it is written without `Encodable`.
+    public static func write(_ member: Member, to writer: inout JSONWriter) {
+        writer.object { writer in
+            writer.field("Name", member.name)
+            writer.field("Addr", member.address)
+            writer.field("Port", member.port)
+            writer.object("Tags") { writer in
+                for tag in member.tags {
+                    writer.key(text: tag.name)
+                    writer.string(tag.value)
+                }
+            }
+            writer.field("Status", Int(member.status.rawValue))
+            // The versions of Serf's protocol in Consul. They are constants, because Serai does not use Serf.
+            writer.field("ProtocolMin", 1)
+            writer.field("ProtocolMax", 5)
+            writer.field("ProtocolCur", 2)
+            writer.field("DelegateMin", 2)
+            writer.field("DelegateMax", 5)
+            writer.field("DelegateCur", 4)
+        }
     }
 }
 

@@ -22,7 +22,9 @@ struct AgentHandlers {
                 writer.field("Config") { self.config(api, description, &$0) }
                 writer.field("DebugConfig") { self.debugConfig(api, description, &$0) }
                 writer.field("Coord") { $0.raw(json: api.cluster.coordinate?.json ?? Array("null".utf8)) }
-                writer.field("Member") { $0.encode(member.map { MemberRow($0) }) }
+                writer.field("Member") { writer in
+                    if let member { MemberRow.write(member, to: &writer) } else { writer.null() }
+                }
                 writer.field("Stats") { $0.encode(JSONMap(description.stats.map { ($0.section, JSONMap($0.values)) })) }
                 writer.field("Meta") { $0.mapOrEmpty(.init(description.nodeMeta)) }
                 writer.field("xDS") { self.xDS(description, &$0) }
@@ -135,10 +137,10 @@ struct AgentHandlers {
         let suffix = wide ? ".\(api.cluster.identity.datacenter)" : ""
         let members = await self.agent.members(wide: wide).filter {
             request.caller.permits(
-                .read(.node, $0.name.hasSuffix(suffix) ? String($0.name.dropLast(suffix.count)) : $0.name))
+                .read(.node, wide && $0.name.hasSuffix(suffix) ? String($0.name.dropLast(suffix.count)) : $0.name))
         }
         var response: APIResponse = .json(request, capacity: members.count * 400) { writer in
-            writer.array(members.filtered(by: filter)) { $0.encode(MemberRow($1)) }
+            writer.array(members.filtered(by: filter)) { MemberRow.write($1, to: &$0) }
         }
         // Only a leader notices that a member is gone.
         if let view = try? api.server.currentView, !view.knownLeader {

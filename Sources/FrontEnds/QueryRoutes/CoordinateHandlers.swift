@@ -16,7 +16,7 @@ enum CoordinateHandlers {
         try self.checkEnabled(api)
         let registry = try await api.view(.stale).registry
         let servers = registry.instances(ofService: "consul").value.map { server in
-            NodeCoordinate(
+            CoordinateRow(
                 node: server.node.name, coordinate: registry.coordinate(ofNode: server.node.name).value ?? .origin)
         }
         return .json(request) { writer in
@@ -32,7 +32,7 @@ enum CoordinateHandlers {
 
     static func nodes(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         try self.checkEnabled(api)
-        return try await api.read(request, { $0.coordinates() }) { nodes, mark in
+        return try await api.read(request, { CoordinateRow.all(in: $0) }) { nodes, mark in
             .json(request, mark: mark, capacity: nodes.count * 256) { writer in
                 writer.array(request.query["segment"].isEmpty ? nodes : []) { $0.coordinate($1) }
             }
@@ -46,7 +46,7 @@ enum CoordinateHandlers {
         return try await api.read(request, { $0.coordinate(ofNode: name).map { Shown($0) } }) { found, mark in
             guard let coordinate = found.value, request.query["segment"].isEmpty else { return .text(404, "") }
             return .json(request, mark: mark) { writer in
-                writer.array([NodeCoordinate(node: name, coordinate: coordinate)]) { $0.coordinate($1) }
+                writer.array([CoordinateRow(node: name, coordinate: coordinate)]) { $0.coordinate($1) }
             }
         }
     }
@@ -71,6 +71,27 @@ enum CoordinateHandlers {
         }
         return .empty
     }
+}
+
+/// Reading and writing the numbers takes longer than the rest of a request, so a row keeps them as text.
+private struct CoordinateRow: Sendable, ProtectedRow {
+    let place: NodeCoordinate
+    let json: [UInt8]
+
+    init(node: String, coordinate: Coordinate) {
+        self.place = NodeCoordinate(node: node, coordinate: coordinate)
+        self.json = coordinate.json
+    }
+
+    static func all(in registry: Registry) -> Answer<[CoordinateRow]> {
+        registry.documents("coordinate").map { (documents: [Document]) -> [CoordinateRow] in
+            DecodedDocuments.value(of: documents) { () -> [CoordinateRow] in
+                registry.coordinates().value.map { CoordinateRow(node: $0.node, coordinate: $0.coordinate) }
+            }
+        }
+    }
+
+    func isVisible(to caller: Caller) -> Bool { self.place.isVisible(to: caller) }
 }
 
 private struct CoordinateUpdate {
@@ -116,11 +137,11 @@ extension JSONFields {
 }
 
 extension JSONWriter {
-    fileprivate mutating func coordinate(_ node: NodeCoordinate) {
+    fileprivate mutating func coordinate(_ node: CoordinateRow) {
         self.object { writer in
-            writer.field("Node", node.node)
+            writer.field("Node", node.place.node)
             writer.field("Segment", "")
-            writer.field("Coord") { $0.raw(json: node.coordinate.json) }
+            writer.field("Coord") { $0.raw(json: node.json) }
         }
     }
 }

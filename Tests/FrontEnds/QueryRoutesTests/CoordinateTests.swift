@@ -43,6 +43,14 @@ import Testing
         #expect(await self.fixture.get("/v1/coordinate/node/WEB-1").short == #"200 [{"Node":"WEB-1",\#(coordinate)"#)
     }
 
+    @Test func aListShowsEachMoveAtOnce() async {
+        _ = await self.place("web-1", at: "1")
+        for x in ["2", "3"] {
+            _ = await self.place("web-2", at: x)
+            #expect(await self.fixture.get("/v1/coordinate/nodes").body.contains("[\(x),0,"))
+        }
+    }
+
     @Test func whoHasNoneIsNotThere() async {
         for target in ["node/web-2", "node/none", "node/", "node/web-1?segment=x"] {
             let reply = await self.fixture.get("/v1/coordinate/\(target)")

@@ -44,40 +44,16 @@ final class ProcessControl: ProcessControlAPI, NodePart {
             if wide { return [] }
             let identity = link.identity
             let node = (identity.nodeName, identity.advertiseAddress, identity.datacenter, identity.nodeUUID)
-            return [self.member(node, version: SeraiVersion.number, isAlive: true, serverPort: nil, wide: false)]
+            return [
+                self.memberList.member(node, version: SeraiVersion.number, isAlive: true, serverPort: nil, wide: false)
+            ]
         }
     }
 
-    /// Returns the nodes with a lease, which are servers and agents. Nodes that were registered over the API are not members.
-    /// During a migration, Consul's client agents are.
     private func members(of server: Server, wide: Bool) async -> [Member] {
         guard let view = try? await server.view(.stale, timeout: .seconds(2)) else { return [] }
-        let registry = view.registry
         let lost: Set<String> = view.knownLeader ? [] : await Self.unreachableServers(of: server)
-        var members: [Member] = []
-        for (node, isAlive, runsConsul) in registry.members() {
-            if runsConsul {
-                if !wide {
-                    members.append(
-                        Member(
-                            name: node.name, address: node.address, port: self.configuration.ports.gossip,
-                            tags: [
-                                ("build", "consul"), ("dc", node.datacenter), ("id", node.id), ("role", "node"),
-                                ("segment", ""), ("vsn", "2"),
-                            ],
-                            status: isAlive ? .alive : .failed))
-                }
-                continue
-            }
-            let service = registry.instance("consul", onNode: node.name).flatMap { $0.id == "consul" ? $0 : nil }
-            if wide, service == nil { continue }
-            members.append(
-                self.member(
-                    (node.name, node.address, node.datacenter, node.id), version: node.meta[SeraiVersion.metaKey],
-                    isAlive: isAlive && !lost.contains(node.id),
-                    serverPort: service?.port, wide: wide))
-        }
-        return members.sorted { $0.name < $1.name }
+        return self.memberList.members(in: view.registry, lost: lost, wide: wide)
     }
 
     /// The ids of the servers to which this one has had no connection for 3 s. Without a leader, the catalog can't show them.
@@ -87,30 +63,10 @@ final class ProcessControl: ProcessControlAPI, NodePart {
         return Set(status.progress.filter { $0.lastContactMs >= 3000 }.map { NodeID($0.id).uuid })
     }
 
-    private func member(
-        _ node: (name: String, address: String, datacenter: String, id: String), version: String?, isAlive: Bool,
-        serverPort: UInt32?, wide: Bool
-    ) -> Member {
-        var tags: [(name: String, value: String)] = [
-            ("acls", self.callers.isEnabled ? "1" : "0"), ("build", "\(SeraiVersion.ofConsul):serai"),
-            ("dc", node.datacenter), ("id", node.id),
-        ]
-        if let serverPort {
-            if self.configuration.bootstrapExpect == 1 { tags.append(("bootstrap", "1")) }
-            tags += [
-                ("expect", "\(self.configuration.bootstrapExpect)"), ("port", "\(serverPort)"), ("raft_vsn", "3"),
-                ("role", "consul"),
-            ]
-        } else {
-            tags.append(("role", "node"))
-        }
-        tags.append(("segment", ""))
-        if let version { tags.append((SeraiVersion.memberTag, version)) }
-        tags += [("vsn", "2"), ("vsn_max", "3"), ("vsn_min", "2")]
-        let name = wide ? "\(node.name).\(node.datacenter)" : node.name
-        let port = serverPort.map(Int.init) ?? self.configuration.ports.server
-        return Member(
-            name: name, address: node.address, port: port, tags: tags, status: isAlive ? .alive : .failed)
+    private var memberList: MemberList {
+        MemberList(
+            hasACLs: self.callers.isEnabled, bootstrapExpect: self.configuration.bootstrapExpect,
+            serverPort: self.configuration.ports.server, gossipPort: self.configuration.ports.gossip)
     }
 
     // MARK: - The agent itself
