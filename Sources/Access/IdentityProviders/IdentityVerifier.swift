@@ -15,6 +15,8 @@ public final class IdentityVerifier: IdentityProviders {
     private let surroundings: Surroundings
     private let queue: LoginQueue
     private let providers = Mutex<[String: Entry]>([:])
+    /// By their PEM texts. OpenSSL also prepares an RSA key at its first use.
+    private let keySets: Mutex<SizedCache<[String], KeySet>> = Mutex(SizedCache(limit: 1 << 20))
 
     /// What the verifier needs of the world outside. Tests replace it.
     public struct Surroundings: Sendable {
@@ -88,13 +90,21 @@ public final class IdentityVerifier: IdentityProviders {
         let token = try SignedToken(credential, accepting: settings.signatures)
         var issuer = settings.issuer
         if settings.keysURL.isEmpty, settings.discoveryURL.isEmpty {
-            guard token.isSigned(by: try KeySet(pem: settings.publicKeys)) else { throw .unknownKey(renewal: nil) }
+            guard token.isSigned(by: try self.keys(pem: settings.publicKeys)) else { throw .unknownKey(renewal: nil) }
         } else {
             let facts = try await self.provider(settings, method).facts { token.isSigned(by: $0.keys) }
             if !facts.issuer.isEmpty { issuer = facts.issuer }
         }
         try settings.check(token.claims, now: self.surroundings.time(), issuer: issuer)
         return token.claims
+    }
+
+    private func keys(pem texts: [String]) throws(IdentityError) -> KeySet {
+        if let known = self.keySets.withLock({ $0.value(for: texts) }) { return known }
+        let keys: KeySet = try KeySet(pem: texts)
+        let bytes: Int = texts.reduce(4096 * keys.keys.count) { $0 + $1.utf8.count }
+        self.keySets.withLock { $0.store(keys, for: texts, bytes: bytes) }
+        return keys
     }
 
     private func provider(_ settings: AuthMethodSettings, _ method: String) -> ProviderCache {

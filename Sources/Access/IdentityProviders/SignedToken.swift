@@ -20,7 +20,8 @@ public struct SignedToken: Sendable {
         guard text.utf8.count <= Self.maximumBytes else {
             throw .malformed("it is longer than \(Self.maximumBytes) bytes")
         }
-        let parts = text.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
+        let parts: [String] = Array(text.utf8).split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
         guard parts.count == 3 else { throw .malformed("it does not have three parts") }
         let decoded = parts.compactMap(Base64URL.decode)
         guard decoded.count == 3 else { throw .malformed("it is not base64url") }

@@ -14,6 +14,7 @@ struct EventHandlers {
     let agent: any LocalAgentAPI
     let decisions = EventDecisions()
     let lists = EventLists()
+    let responses = EventResponses()
 
     func fire(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var event = UserEvent(name: request.restText)
@@ -48,9 +49,7 @@ struct EventHandlers {
             let index = shown.last?.index ?? 1
             let isOver = deadline <= api.surroundings.now() || request.connection?.ending != nil
             if options.index == 0 || index != options.index || isOver {
-                return .json(request, capacity: shown.count * 256) { writer in
-                    writer.array(shown) { $0.event($1) }
-                }.with("X-Consul-Index", String(index))
+                return self.responses.response(to: request, listing: shown).with("X-Consul-Index", String(index))
             }
             seen = all.index
         }
@@ -77,9 +76,9 @@ struct EventHandlers {
         let name: String = request.query["name"]
         let query: (Registry) throws(APIError) -> Answer<[UserEvent]> = { self.events(named: name, in: $0) }
         return try await api.read(request, query) { events, mark in
-            .json(request, mark: mark, capacity: events.count * 256) { writer in
-                writer.array(events) { $0.event($1) }
-            }
+            var response: APIResponse = self.responses.response(to: request, listing: events)
+            if response.status == 200 { response.mark = mark }
+            return response
         }
     }
 

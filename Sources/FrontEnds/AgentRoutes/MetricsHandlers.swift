@@ -90,39 +90,40 @@ struct MetricsHandlers {
     /// Each increment of a counter counts as one sample with the value 1. Almost all of Consul's counters work like that.
     private func counter(_ metric: Metric, over seconds: Double, _ writer: inout JSONWriter) {
         let each: Double = metric.value > 0 ? 1 : 0
-        self.total(
-            metric, count: UInt64(metric.value),
-            [
-                ("Rate", metric.value / seconds), ("Sum", metric.value), ("Min", each), ("Max", each), ("Mean", each),
-                ("Stddev", 0),
-            ], &writer)
+        self.total(metric, (UInt64(metric.value), metric.value, each, each, each, 0), over: seconds, &writer)
     }
 
     /// Times are in milliseconds.
     private func sample(_ metric: Metric, over seconds: Double, _ writer: inout JSONWriter) {
         let times = metric.times
         self.total(
-            metric, count: times.count,
-            [
-                ("Rate", times.sum / seconds), ("Sum", times.sum), ("Min", times.least), ("Max", times.most),
-                ("Mean", times.mean), ("Stddev", times.deviation),
-            ], &writer)
+            metric, (times.count, times.sum, times.least, times.most, times.mean, times.deviation), over: seconds,
+            &writer)
     }
 
     /// Uses Consul's fields, but the values cover the time since the start, while Consul's cover ten seconds. `Count`
     /// must be an integer, because Consul's clients accept no fraction.
     private func total(
-        _ metric: Metric, count: UInt64, _ values: [(name: StaticString, value: Double)], _ writer: inout JSONWriter
+        _ metric: Metric,
+        _ values: (count: UInt64, sum: Double, least: Double, most: Double, mean: Double, deviation: Double),
+        over seconds: Double, _ writer: inout JSONWriter
     ) {
         writer.object { writer in
             writer.field("Name", metric.name)
-            writer.field("Count", count)
-            // Times are measured to a millionth of a millisecond.
-            for (name, value) in values {
-                writer.field(name, (0.001..<1e9).contains(value) ? (value * 1e6).rounded() / 1e6 : value)
-            }
+            writer.field("Count", values.count)
+            writer.field("Rate", Self.rounded(values.sum / seconds))
+            writer.field("Sum", Self.rounded(values.sum))
+            writer.field("Min", Self.rounded(values.least))
+            writer.field("Max", Self.rounded(values.most))
+            writer.field("Mean", Self.rounded(values.mean))
+            writer.field("Stddev", Self.rounded(values.deviation))
             self.labels(metric, &writer)
         }
+    }
+
+    /// Times are measured to a millionth of a millisecond.
+    private static func rounded(_ value: Double) -> Double {
+        (0.001..<1e9).contains(value) ? (value * 1e6).rounded() / 1e6 : value
     }
 
     /// The Prometheus text format, version 0.0.4. Consul's counters have no suffix. Ours have the usual one.

@@ -128,6 +128,38 @@ final class EventLists: Sendable {
     }
 }
 
+/// Keeps the last response for each path and name, while a request selects the same events. A server then does not send a long
+/// list to an agent again.
+final class EventResponses: Sendable {
+    private struct Key: Hashable, Sendable {
+        let path: [UInt8]
+        let name: String
+        let isPretty: Bool
+    }
+
+    private struct Entry: Sendable {
+        let events: [UserEvent]
+        let response: APIResponse
+    }
+
+    private let entries: Mutex<SizedCache<Key, Entry>> = Mutex(SizedCache(limit: 1 << 20))
+
+    /// - Parameter events: those that the caller may see.
+    func response(to request: APIRequest, listing events: [UserEvent]) -> APIResponse {
+        let key = Key(path: request.path, name: request.query["name"], isPretty: request.query.has("pretty"))
+        if let known = self.entries.withLock({ $0.value(for: key) }), known.events == events { return known.response }
+        var response: APIResponse = .json(request, capacity: events.count * 256) { writer in
+            writer.array(events) { $0.event($1) }
+        }
+        guard response.status == 200, !events.isEmpty else { return response }
+        response.cached = CachedBody(response.body)
+        let entry = Entry(events: events, response: response)
+        let bytes: Int = 512 + key.name.utf8.count + response.body.capacity + response.body.readableBytes
+        self.entries.withLock { $0.store(entry, for: key, bytes: bytes) }
+        return response
+    }
+}
+
 // MARK: - JSON
 
 extension UserEvent {

@@ -19,11 +19,15 @@ struct AgentConnectHandlers {
 
     func roots(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let isPEM = try request.flag("pem") ?? false
-        let (roots, mark) = try await self.wait(api, request, for: nil) {
-            credentials, index, time throws(ClusterError) in
-            let roots = try await credentials.roots(after: index, timeout: time)
-            return (roots, roots.index)
-        }
+        let (roots, mark): (MeshRoots, ReadHeaders) = try await self.wait(
+            api, request, index: { (roots: MeshRoots) in roots.index },
+            ready: { (credentials, index) async throws(ClusterError) -> MeshRoots? in
+                guard await credentials.isThere(nil, after: index) else { return nil }
+                return try await credentials.roots(after: index, timeout: .zero)
+            },
+            ask: { (credentials, index, time) async throws(ClusterError) -> MeshRoots in
+                try await credentials.roots(after: index, timeout: time)
+            })
         if isPEM { return AuthorityHandlers.pem(roots, mark) }
         return .json(request, mark: mark, encoding: AgentRoots(roots))
     }
@@ -32,11 +36,14 @@ struct AgentConnectHandlers {
         let service = request.restText
         guard !service.isEmpty else { throw APIError(400, "Missing service name") }
         let token = api.usedToken(of: request)
-        let (leaf, mark) = try await self.wait(api, request, for: service) {
-            credentials, index, time throws(ClusterError) in
-            let leaf = try await credentials.leaf(of: service, token: token, after: index, timeout: time)
-            return (leaf, leaf.index)
-        }
+        let (leaf, mark): (MeshLeaf, ReadHeaders) = try await self.wait(
+            api, request, index: { (leaf: MeshLeaf) in leaf.index },
+            ready: { (credentials, index) async throws(ClusterError) -> MeshLeaf? in
+                try await credentials.readyLeaf(of: service, token: token, after: index)
+            },
+            ask: { (credentials, index, time) async throws(ClusterError) -> MeshLeaf in
+                try await credentials.leaf(of: service, token: token, after: index, timeout: time)
+            })
         // The manager takes two encodings of "é" for the same name, and rules don't.
         if ByteKey(leaf.service) != ByteKey(service.asciiLowercased) {
             try request.require(.write(.service, leaf.service))
@@ -47,17 +54,20 @@ struct AgentConnectHandlers {
     /// Gets a value from this node's credentials and waits if the request is a blocking query. A client that
     /// disconnects ends the wait.
     private func wait<Value: Sendable>(
-        _ api: HTTPAPI, _ request: APIRequest, for service: String?,
-        _ ask:
-            @escaping @Sendable (any MeshCredentials, UInt64, Nanoseconds) async throws(ClusterError) -> (Value, UInt64)
+        _ api: HTTPAPI, _ request: APIRequest, index: (Value) -> UInt64,
+        ready: @Sendable (any MeshCredentials, UInt64) async throws(ClusterError) -> Value?,
+        ask: @escaping @Sendable (any MeshCredentials, UInt64, Nanoseconds) async throws(ClusterError) -> Value
     ) async throws(APIError) -> (Value, ReadHeaders) {
         let credentials = try self.mesh.requireCredentials()
         let options = try ReadOptions(request.query, api.settings)
         let slot: Quota.Reservation = try api.startWaiting(request)
         defer { withExtendedLifetime(slot) {} }
         let time = options.index > 0 ? options.wait : api.settings.readTimeout
-        let isHit: Bool = await credentials.isThere(service, after: options.index)
-        let work: @Sendable () async -> Result<(Value, UInt64), ClusterError> = {
+        let found: Value?
+        do throws(ClusterError) { found = try await ready(credentials, options.index) } catch { throw APIError(error) }
+        let isHit: Bool = found != nil
+        let work: @Sendable () async -> Result<Value, ClusterError> = {
+            if let found { return .success(found) }
             do throws(ClusterError) { return .success(try await ask(credentials, options.index, time)) } catch {
                 return .failure(error)
             }
@@ -67,8 +77,8 @@ struct AgentConnectHandlers {
         if request.connection?.ending == .closed || Task.isCancelled { throw .clientGone }
         switch result {
         case .failure(let error): throw APIError(error)
-        case .success(let (value, index)):
-            var mark = ReadHeaders(index: index, knownLeader: true, lastContact: .zero)
+        case .success(let value):
+            var mark = ReadHeaders(index: index(value), knownLeader: true, lastContact: .zero)
             mark.cache = .init(isHit: isHit, age: .zero)
             return (value, mark)
         }

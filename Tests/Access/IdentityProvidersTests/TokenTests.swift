@@ -30,6 +30,8 @@ import Testing
         let token = try signer.token(Self.valid)
         let identity = try await verifier.identity(of: token, by: self.method(signer), method: "test")
         #expect(identity == ProvenIdentity(values: ["who": "ada"]))
+        #expect(await verifier.refusal(token, self.method(signer)) == "")
+        // The method's former key stops working at once.
         #expect(await verifier.refusal(token, self.method(other)) == Self.unknownKey)
         // The method decides which algorithms are good enough, not the token.
         let others = TokenSignature.allCases.filter { $0 != algorithm }

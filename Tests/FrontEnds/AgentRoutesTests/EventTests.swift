@@ -90,6 +90,17 @@ import Testing
         #expect(await self.fixture.eventNames() == ["once", "once"])
     }
 
+    @Test func aRepeatedListShowsEachNewEventAtOnce() async {
+        // The later lists are so long that a server sends them only once.
+        for count in 1...6 {
+            _ = await self.fixture.put("/v1/event/fire/e", String(repeating: "x", count: 500))
+            for query in ["", "", "?name=e", "?name=e"] {
+                #expect(await self.fixture.eventNames(query).count == count)
+            }
+            #expect(await self.fixture.get("/v1/event/list?pretty").body.contains(#""Name": "e""#))
+        }
+    }
+
     @Test func theClusterRemembersTheLatest256() async {
         for number in 0..<260 { _ = await self.fixture.put("/v1/event/fire/e\(number)") }
         #expect(await self.fixture.eventNames() == (4..<260).map { "e\($0)" })

@@ -198,6 +198,9 @@ private final class MeshWorld: MeshStore {
         #expect(try await manager.leaf(of: "web", after: 0, timeout: self.long).serial == leaf.serial)
         #expect(await manager.isThere("web", after: 0))
         #expect(await manager.isThere("web", after: leaf.index) == false)
+        #expect(try await manager.readyLeaf(of: "Web", token: "", after: 0)?.serial == leaf.serial)
+        #expect(try await manager.readyLeaf(of: "web", token: "", after: leaf.index)?.serial == nil)
+        #expect(try await manager.readyLeaf(of: "other", token: "", after: 0)?.serial == nil)
         #expect(await manager.certificates().map(\.kind) == [.root, .leaf])
         await manager.stop()
     }

@@ -179,6 +179,29 @@ public actor MeshCertificateManager: MeshCredentials {
     ) async throws(ClusterError) -> MeshLeaf {
         let name = service.asciiLowercased
         let isRegistered: Bool = await self.isServed(name)
+        return try await self.clientLeaf(name, token: token, isRegistered: isRegistered, after: index, timeout: timeout)
+    }
+
+    /// Enters the actor only once for a registered service.
+    public nonisolated func readyLeaf(
+        of service: String, token: String, after index: UInt64
+    ) async throws(ClusterError) -> MeshLeaf? {
+        let name: String = service.asciiLowercased
+        let isOwn: Bool = await self.isRegistered(name)
+        return try await self.cachedLeaf(name, token: token, isOwn: isOwn, after: index)
+    }
+
+    private func cachedLeaf(
+        _ name: String, token: String, isOwn: Bool, after index: UInt64
+    ) async throws(ClusterError) -> MeshLeaf? {
+        let isRegistered: Bool = await self.isServed(name, isOwn: isOwn)
+        guard let leaf = self.valid(name), index == 0 || leaf.index != index else { return nil }
+        return try await self.clientLeaf(name, token: token, isRegistered: isRegistered, after: index, timeout: .zero)
+    }
+
+    private func clientLeaf(
+        _ name: String, token: String, isRegistered: Bool, after index: UInt64, timeout: Nanoseconds
+    ) async throws(ClusterError) -> MeshLeaf {
         if let entry = self.entries[name], entry.client?.token != token, case .refused? = entry.error {
             // The servers have not refused this token yet.
             self.entries[name]?.failures = 0
@@ -295,7 +318,12 @@ public actor MeshCertificateManager: MeshCredentials {
     /// Returns whether the service is registered here, or a terminating gateway has asked for its leaf.
     /// - Parameter time: a gateway counts only if it still waits, or has asked since then.
     func isServed(_ name: String, since time: UnixSeconds = UnixSeconds(.min)) async -> Bool {
-        if await self.isRegistered(name) {
+        let isOwn: Bool = await self.isRegistered(name)
+        return await self.isServed(name, isOwn: isOwn, since: time)
+    }
+
+    private func isServed(_ name: String, isOwn: Bool, since time: UnixSeconds = UnixSeconds(.min)) async -> Bool {
+        if isOwn {
             self.entries[name]?.representedAt = nil
             return true
         }

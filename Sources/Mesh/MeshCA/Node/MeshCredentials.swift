@@ -23,6 +23,9 @@ public protocol MeshCredentials: Sendable {
         of service: String, token: String, after index: UInt64, timeout: Nanoseconds
     ) async throws(ClusterError) -> MeshLeaf
 
+    /// The same leaf, or nil if it needs a request or a wait.
+    func readyLeaf(of service: String, token: String, after index: UInt64) async throws(ClusterError) -> MeshLeaf?
+
     /// The newest roots. Works like `leaf`.
     func roots(after index: UInt64, timeout: Nanoseconds) async throws(ClusterError) -> MeshRoots
 
@@ -47,6 +50,9 @@ extension MeshCredentials {
     ) async throws(ClusterError) -> MeshLeaf {
         try await self.leaf(of: service, after: index, timeout: timeout)
     }
+    public func readyLeaf(
+        of service: String, token: String, after index: UInt64
+    ) async throws(ClusterError) -> MeshLeaf? { nil }
     public func want(_ names: [String], inLeafOf service: String) async {}
     public func certificate(
         _ name: String, ofGateway gateway: String
