@@ -130,6 +130,7 @@ struct ConfigWrite: AsyncParsableCommand {
         let entry = try EntryFile.read(self.files[0])
         let name = try EntryName(of: entry)
         let client: APIClient = try self.api.client()
+        // The server judges the entry. It may be of a later version.
         let new: ConfigEntry? = try? ConfigEntry(reading: entry)
         let interruptions: [String] = await client.interruptions(of: name, becoming: new)
         let answer = try await client.demand(
@@ -139,7 +140,11 @@ struct ConfigWrite: AsyncParsableCommand {
             throw CommandFailure("Config entry not updated: \(name.text)")
         }
         self.api.showDone("Config entry written: \(name.text)")
-        guard let new else { return }
+        guard let new else {
+            return Output.error(
+                "Warning: \(name.text): this program can't read the entry, so it is unknown whether all its settings "
+                    + "have an effect, and whether this change closes open connections")
+        }
         for problem in new.settingsWithoutEffect + interruptions {
             Output.error("Warning: \(name.text): \(problem)")
         }

@@ -103,9 +103,7 @@ struct IntentionCreate: AsyncParsableCommand {
         let bodies = self.file ? try self.arguments.map(self.read) : [try self.fromFlags()]
         let client = try self.api.client()
         for body in bodies {
-            guard let intention = try? JSONDecoder().decode(IntentionRow.self, from: body) else {
-                throw CommandFailure("Error: an intention needs a SourceName and a DestinationName")
-            }
+            let intention: IntentionRow = try self.intention(in: body)
             let failing = "Error creating intention \"\(intention.text)\""
             let pair = IntentionPath.query([intention.SourceName, intention.DestinationName])
             if self.replace {
@@ -129,6 +127,22 @@ struct IntentionCreate: AsyncParsableCommand {
             if intention.Action == "deny" { await client.warnOfRevocation(at: intention.DestinationName) }
         }
         self.api.showAllDone()
+    }
+
+    private func intention(in body: Data) throws -> IntentionRow {
+        do {
+            return try JSONDecoder().decode(IntentionRow.self, from: body)
+        } catch let error as DecodingError {
+            switch error {
+            case .dataCorrupted(let context), .typeMismatch(_, let context):
+                let field: String = context.codingPath.map { $0.stringValue }.joined(separator: ".")
+                throw CommandFailure(
+                    field.isEmpty
+                        ? "Error: an intention must be a valid JSON object"
+                        : "Error: the intention's field \(field) has the wrong type")
+            default: throw CommandFailure("Error: an intention needs a SourceName and a DestinationName")
+            }
+        }
     }
 
     private func read(_ path: String) throws -> Data {

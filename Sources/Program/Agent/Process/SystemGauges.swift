@@ -15,7 +15,8 @@ final class SystemGauges: Sendable {
     func current() async -> [Metric] {
         let now: Instant = SystemClock.now()
         if let last = self.last.withLock({ $0 }), now < last.began + .milliseconds(50) { return last.gauges }
-        let gauges: [Metric] = (try? await NIOThreadPool.singleton.runIfActive(self.read)) ?? []
+        // This pool never stops, so only a cancelled caller gets nothing. Others must not share that.
+        guard let gauges = try? await NIOThreadPool.singleton.runIfActive(self.read) else { return [] }
         self.last.withLock { $0 = (now, gauges) }
         return gauges
     }
