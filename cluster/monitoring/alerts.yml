@@ -75,6 +75,14 @@ groups:
           summary: The last good backup is {{ $value | humanizeDuration }} old.
           action: Run `serai doctor` to see why backups fail. Save one now with `serai snapshot save FILE`.
 
+      - alert: SeraiDatacenterLinkDown
+        expr: min by (job, datacenter, remote) (serai_datacenter_up) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A server has no active link to the datacenter {{ $labels.remote }}.
+          action: Run `serai datacenter list` for the reason, and `serai doctor` in both datacenters.
+
   - name: serai-nodes
     rules:
       - alert: SeraiNodeDown

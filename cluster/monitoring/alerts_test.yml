@@ -439,6 +439,25 @@ tests:
               summary: The root or the intermediate of the mesh has less than 14 days left.
               action: Run `serai connect status`. Set a new certificate with `serai connect ca set-config`, or repair Vault.
 
+  # A short outage is not enough. One server is, because each forwards over its own connections.
+  - interval: 1m
+    input_series:
+      - series: serai_datacenter_up{job="serai", instance="s1", remote="dc2"}
+        values: 1x3 0x1 1x3 0x9
+      - series: serai_datacenter_up{job="serai", instance="s2", remote="dc2"}
+        values: 1x19
+      - series: serai_datacenter_up{job="serai", instance="s1", remote="dc3"}
+        values: 1x19
+    alert_rule_test:
+      - {alertname: SeraiDatacenterLinkDown, eval_time: 5m, exp_alerts: []}
+      - alertname: SeraiDatacenterLinkDown
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: serai, remote: dc2, severity: warning}
+            exp_annotations:
+              summary: A server has no active link to the datacenter dc2.
+              action: Run `serai datacenter list` for the reason, and `serai doctor` in both datacenters.
+
   # Vault may be sealed for ten minutes.
   - interval: 1m
     input_series:

@@ -47,7 +47,9 @@ extension ConfigurationKeys {
             "acl.tokens.agent_recovery", .secret(\.accessTokens.recovery),
             "opens this agent's own routes even while no server can be reached", alias: "acl.tokens.agent_master"),
         .live("acl.tokens.agent_master", .text, "the same as `agent_recovery`"),
-        .live("acl.tokens.replication", .secret(\.accessTokens.replication), "accepted; there is only one datacenter"),
+        .live(
+            "acl.tokens.replication", .secret(\.accessTokens.replication),
+            "accepted; tokens are not replicated between datacenters"),
         .live(
             "acl.tokens.config_file_service_registration", .secret(\.accessTokens.configuredServices),
             "token for services from configuration files"),

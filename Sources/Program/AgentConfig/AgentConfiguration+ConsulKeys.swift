@@ -5,7 +5,7 @@ extension ConfigurationKeys {
     static let enterprise = "it is an Enterprise feature"
     private static let asTokens = "policies and roles are kept as long as the tokens that have them"
     static let exposedPorts = "checks go straight to the service, not through its proxy"
-    static let noFederation = "datacenters are not federated"
+    static let noFederation = "datacenters are linked by serai datacenter join, and only forward requests"
     static let ownTimeouts: String =
         "a client may pause for 30 s in a request, for 60 s in a response, and for 10 min between them"
     static let ownPings: String = "the agent always pings a silent Envoy"

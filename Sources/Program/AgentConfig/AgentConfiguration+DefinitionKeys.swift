@@ -127,7 +127,9 @@ extension ConfigurationKeys {
         .live(
             "http_handler_config", .block("<handler>"),
             "for type `http`: `path`, `method`, `timeout`, `header`, `tls_skip_verify`"),
-        .live("datacenter", .text, "only the datacenter of this agent"),
+        .live(
+            "datacenter", .text,
+            "a linked datacenter to watch; not for the types `event`, `agent_service` and `connect_…`"),
     ]
 
     private static let handler: [ConfigurationKey] = [

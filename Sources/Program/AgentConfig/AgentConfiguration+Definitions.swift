@@ -75,12 +75,13 @@ extension AgentConfiguration {
     }
 
     private mutating func add(watch definition: ConfigurationReader.Definition) throws(AgentConfigurationError) {
-        if case .text(let datacenter) = definition.value.value(at: "datacenter"),
-            !["", self.datacenter].contains(datacenter.lowercased())
-        {
-            throw .lacking(key: "watches.datacenter", why: ConfigurationKeys.noFederation, place: definition.place)
+        var watch: WatchDefinition = try .init(definition.value, place: definition.place)
+        if watch.datacenter == self.datacenter { watch.datacenter = "" }
+        if !watch.datacenter.isEmpty, watch.kind.isLocal {
+            let why: String = "the type \(watch.kind.rawValue) works only in the agent's own datacenter"
+            throw .invalid(key: "watches.datacenter", why: why, place: definition.place)
         }
-        self.watches.append(try WatchDefinition(definition.value, place: definition.place))
+        self.watches.append(watch)
     }
 
     /// Returns the services that a file defines, in the API's form. All keys of the file are checked as at an agent's start.

@@ -11,6 +11,14 @@ public struct WatchDefinition: Sendable, Equatable {
 
         /// The list of kinds for error messages.
         public static let offered = Self.allCases.map(\.rawValue).joined(separator: ", ")
+
+        /// True if the agent itself responds, so no other datacenter can be watched.
+        public var isLocal: Bool {
+            switch self {
+            case .event, .connectRoots, .connectLeaf, .agentService: true
+            case .key, .keyprefix, .services, .nodes, .service, .checks: false
+            }
+        }
     }
 
     public enum Handler: Sendable, Equatable {
@@ -41,6 +49,8 @@ public struct WatchDefinition: Sendable, Equatable {
     public var state = ""
     public var name = ""
     public var filter = ""
+    /// "" for the agent's own.
+    public var datacenter: String = ""
     public var isStale = false
     public var token = ""
     public var handler = Handler.none
@@ -73,7 +83,8 @@ public struct WatchDefinition: Sendable, Equatable {
             case .event: ("name", self.name)
             case .services, .nodes, .connectRoots: ("", "")
             }
-        return "type \(self.kind.rawValue)" + (what.1.isEmpty ? "" : ", \(what.0) \(what.1)")
+        let place: String = self.datacenter.isEmpty ? "" : ", datacenter \(self.datacenter)"
+        return "type \(self.kind.rawValue)" + (what.1.isEmpty ? "" : ", \(what.0) \(what.1)") + place
     }
 
     /// The path and query of the request, without the index.
@@ -110,6 +121,7 @@ public struct WatchDefinition: Sendable, Equatable {
             path = "/v1/agent/service/" + PercentEncoding.of(self.serviceID)
         }
         if !self.filter.isEmpty { query.append(("filter", self.filter)) }
+        if !self.datacenter.isEmpty { query.append(("dc", self.datacenter)) }
         if self.isStale { query.append(("stale", nil)) }
         let text = query.map { name, value in name + (value.map { "=" + PercentEncoding.of($0) } ?? "") }
         return path + (text.isEmpty ? "" : "?" + text.joined(separator: "&"))
@@ -140,6 +152,7 @@ extension WatchDefinition {
         self.state = text("state")
         self.name = text("name")
         self.filter = text("filter")
+        self.datacenter = text("datacenter").lowercased()
         self.isStale = flag("stale")
         self.token = text("token")
         if let complaint { throw invalid("watches (\(self.title))", complaint) }

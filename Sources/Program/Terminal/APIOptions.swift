@@ -115,6 +115,25 @@ public struct APIOptions: ParsableArguments, Sendable {
         return client
     }
 
+    /// For commands that the agent itself carries out. Its routes ignore `?dc`, so they would act in the wrong datacenter.
+    /// A cluster without links only warns, because released versions accept any name.
+    public func demandOwnDatacenter() async throws {
+        guard let wanted = self.datacenter?.lowercased(), !wanted.isEmpty else { return }
+        let names: [String] = try await self.datacenterNames()
+        guard let own = names.first, own != wanted else { return }
+        let reason: String = "this command works only in the agent's own datacenter, \(own)"
+        if names.count == 1 { return Output.error("Warning: -datacenter has no effect: \(reason)") }
+        throw CommandFailure("Error! -datacenter \(wanted): \(reason). Name an agent of \(wanted) with -http-addr")
+    }
+
+    /// The agent's own datacenter, then the linked ones.
+    public func datacenterNames() async throws -> [String] {
+        var client: APIClient = try self.client()
+        client.datacenter = nil
+        return try await client.demand(.GET, "/v1/catalog/datacenters", failing: "Error listing datacenters")
+            .decoded([String].self)
+    }
+
     /// For a command that changes its working directory.
     public mutating func makePathsAbsolute() {
         let (environment, here) = (CommandEnvironment.process, FileManager.default.currentDirectoryPath)

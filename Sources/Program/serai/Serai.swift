@@ -26,8 +26,8 @@ public struct Serai: AsyncParsableCommand {
 
     private static let ownCommands: [any ParsableCommand.Type] = [
         ACLCommand.self, AgentCommand.self, AuditCommand.self, CatalogCommand.self, ClusterCommand.self,
-        CompletionCommand.self, DebugCommand.self, DoctorCommand.self, EventCommand.self, ExecCommand.self,
-        ForceLeaveCommand.self,
+        CompletionCommand.self, DatacenterCommand.self, DebugCommand.self, DoctorCommand.self, EventCommand.self,
+        ExecCommand.self, ForceLeaveCommand.self,
         InfoCommand.self, JoinCommand.self, JournalCommand.self, KeygenCommand.self, KeyringCommand.self,
         KVCommand.self, LeaveCommand.self, LockCommand.self, LoginCommand.self, LogoutCommand.self, MaintCommand.self,
         MembersCommand.self, MigrateCommand.self, MonitorCommand.self, OperatorCommand.self, ReloadCommand.self,

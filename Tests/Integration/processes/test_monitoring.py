@@ -29,6 +29,8 @@ METRIC = re.compile(r"(?<![\w\"])(?:serai|consul|envoy|process)_\w+")
 LABELS = {"consul_source_service", "consul_destination_service", "consul_destination_service_subset"}
 #: This alert and its metric need a Vault. ../platform/test_vault_ca.py reads the metric.
 NEEDS_VAULT = {"SeraiVaultUnavailable", "serai_mesh_vault_up"}
+#: These need a second datacenter. test_doctor_datacenters.py reads the metric.
+NEEDS_LINK = {"SeraiDatacenterLinkDown", "serai_datacenter_up"}
 
 
 @contextlib.contextmanager
@@ -81,7 +83,7 @@ def test_an_alert_has_two_tests_a_drill_and_a_row_in_the_guide(alert):
     assert re.search(rf"alertname: {alert}, eval_time: \w+, exp_alerts: \[\]", tests)
     assert re.search(rf"alertname: {alert}\n.*\n.*exp_alerts:\n.*exp_labels", tests)
     drills = tomllib.loads((ROOT / "chaos/scenarios/alerts.toml").read_text())["drill"]
-    assert alert in NEEDS_VAULT.union(*(drill["alerts"] for drill in drills))
+    assert alert in NEEDS_VAULT.union(NEEDS_LINK, *(drill["alerts"] for drill in drills))
     assert f"| `{alert}` |" in PAGE.text
 
 
@@ -119,7 +121,7 @@ def test_each_query_of_a_panel_returns_numbers(prometheus, panel):
 
 def test_each_metric_of_the_alerts_and_panels_exists(prometheus):
     queries = [rule["query"] for rule in prometheus.rules()] + [query for one in PANELS.values() for query in one]
-    used = {name for query in queries for name in METRIC.findall(query)} - LABELS - NEEDS_VAULT
+    used = {name for query in queries for name in METRIC.findall(query)} - LABELS - NEEDS_VAULT - NEEDS_LINK
     used |= {"consul_mesh_active_root_ca_expiry", "consul_mesh_active_signing_ca_expiry"}
     assert len(used) > 50
     eventually(lambda: used - set(prometheus.ask("label/__name__/values")), lambda missing: not missing)

@@ -147,10 +147,10 @@ struct ConfigurationErrorTests {
                     + "local socket path must be defined and nonzero\n\n"
             ),
             (
-                "watches { type = \"nodes\" datacenter = \"dc2\" args = [\"a\"] }",
-                "FOLDER/a.hcl:1:9: watches.datacenter is Consul's, but not in Serai: datacenters are not federated"
+                "watches { type = \"event\" datacenter = \"dc2\" args = [\"a\"] }",
+                "FOLDER/a.hcl:1:9: watches.datacenter: the type event works only in the agent's own datacenter"
             ),
-            ("watches { type = \"nodes\" datacenter = \"dc1\" args = [\"a\"] }", "accepted"),
+            ("watches { type = \"event\" datacenter = \"dc1\" args = [\"a\"] }", "accepted"),
             (
                 "recursors = [\"a:b:c\"]",
                 "FOLDER/a.hcl:1:1: recursors: must be addresses or known hosts, with or without a port, not a:b:c"

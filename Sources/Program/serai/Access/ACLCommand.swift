@@ -76,6 +76,7 @@ struct ACLSetAgentToken: AsyncParsableCommand {
                 "Unknown token type \(type): expected default, agent, recovery, replication, "
                     + "config_file_service_registration or dns")
         }
+        try await self.api.demandOwnDatacenter()
         let failing = "Failed to set ACL token \"\(type)\""
         let body = AccessObject(["Token": .string(try AccessInput.secret(self.arguments[1], failing: failing))])
         let client = try AccessClient(self.api)

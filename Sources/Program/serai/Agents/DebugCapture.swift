@@ -50,6 +50,7 @@ struct DebugCapture: AsyncParsableCommand {
                 "Capture validation failed: -capture must be agent, cluster, host, logs or metrics, not \(unknown)")
         }
         let wanted = self.wanted.isEmpty ? Set(Self.kinds) : Set(self.wanted)
+        try await self.api.demandOwnDatacenter()
         let client = try self.api.client()
         let version = try await client.demand(
             .GET, "/v1/agent/self", failing: "Capture validation failed: error querying target agent")

@@ -62,6 +62,7 @@ struct MonitorCommand: AsyncParsableCommand {
     @Argument(help: .hidden) var arguments: [String] = []
 
     func run() async throws {
+        try await self.api.demandOwnDatacenter()
         let client = try self.api.client()
         var query: [(String, String?)] = []
         if !self.level.isEmpty { query.append(("loglevel", self.level.lowercased())) }

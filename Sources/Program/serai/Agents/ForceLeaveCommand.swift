@@ -11,7 +11,8 @@ struct ForceLeaveCommand: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Flag(name: .customLong("prune"), help: "Accepted without effect: the node is always removed completely.")
     var prune = false
-    @Flag(name: .customLong("wan"), help: "A server of another datacenter.") var wan = false
+    @Flag(name: .customLong("wan"), help: "Accepted without effect: remove a server in its own datacenter.") var wan =
+        false
     @Argument(help: "The node's name.") var nodes: [String] = []
 
     func run() async throws {
@@ -19,6 +20,7 @@ struct ForceLeaveCommand: AsyncParsableCommand {
             throw CommandFailure("A single node name must be specified to force leave.")
         }
         let name = self.nodes[0]
+        try await self.api.demandOwnDatacenter()
         let client = try self.api.client()
         let before = await self.server(name, client)
         do {

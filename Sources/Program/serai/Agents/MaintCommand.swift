@@ -14,6 +14,7 @@ struct MaintCommand: AsyncParsableCommand {
     @Option(name: .customLong("service"), help: "A service's id; the whole node by default.") var service: String?
 
     func run() async throws {
+        try await self.api.demandOwnDatacenter()
         let client = try self.api.client()
         if self.enable, self.disable { throw CommandFailure("Only one of -enable or -disable may be provided") }
         guard self.enable || self.disable else {

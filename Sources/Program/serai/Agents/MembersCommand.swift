@@ -10,7 +10,7 @@ struct MembersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(commandName: "members", abstract: "Lists the cluster's members")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Flag(name: .customLong("detailed"), help: "Show each member's tags.") var detailed = false
-    @Flag(name: .customLong("wan"), help: "Members of all datacenters.") var wan = false
+    @Flag(name: .customLong("wan"), help: "The servers of all datacenters.") var wan = false
     @Option(name: .customLong("status"), help: "Only members whose status matches this regular expression.")
     var status = ".*"
     @Option(name: .customLong("segment"), help: .hidden) var segment = ""
@@ -25,6 +25,7 @@ struct MembersCommand: AsyncParsableCommand {
             throw CommandFailure("Error retrieving members: network segments belong to Consul's enterprise edition")
         }
         if let filter { query.append(("filter", filter)) }
+        try await self.api.demandOwnDatacenter()
         let answer = try await self.api.listingClient().demand(
             .GET, "/v1/agent/members", query: query, failing: "Error retrieving members")
         let members = try answer.decoded([MemberRow].self).filter { pattern.matches(in: $0.statusText) }

@@ -14,7 +14,8 @@ struct RTTCommand: AsyncParsableCommand {
             comes from network coordinates, so both nodes must have them.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
-    @Flag(name: .customLong("wan"), help: "Between servers of different datacenters.") var wan = false
+    @Flag(name: .customLong("wan"), help: "Between servers of this datacenter. For others, see serai datacenter list.")
+    var wan = false
     @Argument(help: "One or two nodes' names.") var nodes: [String] = []
 
     func run() async throws {

@@ -13,6 +13,7 @@ struct TopCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard (1...100).contains(self.limit) else { throw CommandFailure("-limit must be from 1 to 100") }
+        try await self.api.demandOwnDatacenter()
         let reply: AgentReply = try await self.api.client().demand(
             .GET, "/v1/agent/top", query: [("limit", "\(self.limit)")], failing: "Error reading the node's load")
         let top: TopAnswer = try reply.decoded(TopAnswer.self)

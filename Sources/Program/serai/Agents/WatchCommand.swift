@@ -44,6 +44,7 @@ struct WatchCommand: AsyncParsableCommand {
 
     func run() async throws {
         let definition = try self.definition()
+        if definition.kind.isLocal { try await self.api.demandOwnDatacenter() }
         let client = try self.api.client()
         let outcome = Outcome()
         let prints = self.command.isEmpty

@@ -95,6 +95,7 @@ struct ServicesRegister: AsyncParsableCommand {
             definitions = [flags]
         }
         if definitions.isEmpty { throw CommandFailure("Service registration requires at least one argument or flags.") }
+        try await self.api.demandOwnDatacenter()
         let client = try self.api.client()
         for definition in definitions {
             let name = definition.text(ofField: "name") ?? ""
@@ -188,6 +189,7 @@ struct ServicesDeregister: AsyncParsableCommand {
             }
         }
         if ids.isEmpty { throw CommandFailure("Service deregistration requires at least one argument or -id.") }
+        if self.node == nil { try await self.api.demandOwnDatacenter() }
         let client = try self.api.client()
         for id in ids {
             if let node {

@@ -13,7 +13,7 @@ struct ClusterRotateKey: AsyncParsableCommand {
             Older join tokens become invalid. It needs a token with acl:write.
 
             The leader does the work, and continues if this command is interrupted. Run it again to follow an unfinished \
-            rotation; serai cluster key-status only shows it. It waits for nodes that are offline, and names them.
+            rotation; serai cluster key-status only shows it. It waits for nodes and linked datacenters that are offline, and names them.
 
             Exit status: 0 when the key is replaced, 2 if the rotation is unfinished after -timeout, 1 for an error.
             """)
@@ -21,7 +21,8 @@ struct ClusterRotateKey: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Flag(
         name: .customLong("force"),
-        help: "Go on without nodes that are off, too old or stuck. Each then needs a new join token.")
+        help: "Go on without nodes and datacenters that are off, too old or stuck. Each then needs a new token to join."
+    )
     var force = false
     @Flag(
         name: .customLong("prepare"),
@@ -100,10 +101,11 @@ struct ClusterRotateKey: AsyncParsableCommand {
     private func unfinished(_ status: KeyStatus) -> CommandFailure {
         if self.api.format == .json { Output.line(status.json) }
         let names = status.waiting.isEmpty ? "" : " It waits for \(RotationReport.list(status.waiting.map(\.node)))."
+        let cost: String = status.waiting.contains { $0.datacenter != nil } ? " " + RotationReport.costOfForce : ""
         return CommandFailure(
             "The replacement is not finished after \(self.timeout), and the old key still works.\(names) The leader goes on "
                 + "by itself. Run this command again to follow it, or with -force to go on without the missing nodes. "
-                + "serai doctor says what is wrong with them.",
+                + "serai doctor says what is wrong with them.\(cost)",
             code: 2)
     }
 
@@ -127,6 +129,7 @@ struct ClusterKeyStatus: AsyncParsableCommand {
         RotationReport.lines(for: status.waiting).forEach(Output.line)
         if !status.problem.isEmpty { Output.line("  The leader can't go on: \(status.problem)") }
         Output.line("serai cluster rotate-key continues it. With -force it goes on without missing nodes.")
+        if status.waiting.contains(where: { $0.datacenter != nil }) { Output.line(RotationReport.costOfForce) }
     }
 }
 

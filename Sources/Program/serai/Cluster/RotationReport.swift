@@ -47,6 +47,7 @@ struct RotationReport {
         } else if !late.isEmpty {
             lines.append("  To go on without them, press Ctrl-C and run: serai cluster rotate-key -force")
         }
+        if late.contains(where: { $0.datacenter != nil }) { lines.append("  " + Self.costOfForce) }
         if !status.problem.isEmpty, self.told.insert(status.problem).inserted {
             lines.append("  The leader can't go on: \(status.problem)")
         }
@@ -71,8 +72,9 @@ struct RotationReport {
     }
 
     static func lines(for waits: [KeyStatus.Wait]) -> [String] {
-        let lines = waits.prefix(self.namesMax).map {
-            "  Waiting for the \($0.isServer ? "server" : "agent") \($0.node), which \($0.reason)."
+        let lines = waits.prefix(self.namesMax).map { wait -> String in
+            let kind: String = wait.datacenter != nil ? "datacenter" : wait.isServer ? "server" : "agent"
+            return "  Waiting for the \(kind) \(wait.datacenter ?? wait.node), which \(wait.reason.printable)."
         }
         let more = waits.count - lines.count
         return lines + (more > 0 ? ["  Waiting for \(more) more: serai cluster key-status -format=json"] : [])
@@ -80,8 +82,16 @@ struct RotationReport {
 
     static func list(_ names: [String]) -> String {
         let more = names.count > self.namesMax ? " and \(names.count - self.namesMax) more" : ""
-        return names.prefix(self.namesMax).joined(separator: ", ") + more
+        let shown: [String] = names.prefix(self.namesMax).map { name in
+            self.datacenter(name).map { "the datacenter \($0)" } ?? name
+        }
+        return shown.joined(separator: ", ") + more
     }
+
+    private static func datacenter(_ name: String) -> String? { KeyStatus.Wait(name, isServer: false, "").datacenter }
+
+    static let costOfForce: String =
+        "With -force, the link to a datacenter that lacks the new CA fails until you repair it with a new datacenter token."
 
     static let prepared = """
         Prepared. Within seconds, ca.pem of each node has both CAs. Give that file to the clients of HTTPS.
@@ -89,9 +99,16 @@ struct RotationReport {
         """
 
     static func ending(_ number: UInt32, without: [String]) -> String {
+        let nodes: [String] = without.filter { self.datacenter($0) == nil }
+        let datacenters: [String] = without.filter { self.datacenter($0) != nil }
         let left = """
 
-              - Left behind: \(self.list(without)). Give each a new join token, and keep its data directory.
+              - Left behind: \(self.list(nodes)). Give each a new join token, and keep its data directory.
+            """
+        let links: String = """
+
+              - Left behind: \(self.list(datacenters)). If serai datacenter list shows a failing link, repair it:
+                run serai datacenter token in the primary, and serai datacenter join in the secondary.
             """
         let go = """
 
@@ -104,7 +121,7 @@ struct RotationReport {
               - Save DATA/cluster.key of a server in a safe place. It opens all backups; the old file opens no new one.
               - Make new join tokens on a server: serai cluster token -role agent -key DATA/cluster.key
               - Give the new ca.pem to clients of HTTPS, and restart Envoys that use grpc_tls. They trust the old CA until then.\
-            \(number == 2 ? go : "")\(without.isEmpty ? "" : left)
+            \(number == 2 ? go : "")\(nodes.isEmpty ? "" : left)\(datacenters.isEmpty ? "" : links)
 
             Whoever has the old key and an older backup still has the secrets in it:
               - Replace the tokens of access control, and the secrets of auth methods and inline certificates.

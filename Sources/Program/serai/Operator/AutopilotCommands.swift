@@ -172,7 +172,8 @@ struct UsageInstances: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "instances", abstract: "Counts services and their instances, by datacenter")
     @OptionGroup(title: "HTTP API") var api: APIOptions
-    @Flag(name: .customLong("all-datacenters"), help: "Query every datacenter.") var everywhere = false
+    @Flag(name: .customLong("all-datacenters"), help: "Accepted without effect: query each with -datacenter.")
+    var everywhere = false
     @Flag(name: .customLong("billable"), help: "Only instances that count for a licence of Consul Enterprise.")
     var billable = false
     @Flag(name: .customLong("connect"), help: "Only instances in the service mesh.") var connect = false
@@ -181,6 +182,9 @@ struct UsageInstances: AsyncParsableCommand {
         let answer = try await self.api.client().demand(
             .GET, "/v1/operator/usage",
             query: Listing.query(self.api, self.everywhere ? [("global", nil)] : []), failing: "Error fetching usage")
+        if self.everywhere, try await self.api.datacenterNames().count > 1 {
+            Output.error("Warning: -all-datacenters has no effect. Query each datacenter with -datacenter.")
+        }
         if self.api.format == .json { return Output.line(answer.text) }
         let all = try answer.decoded(CatalogUsage.self).Usage.pairs
         if !self.connect {

@@ -10,6 +10,7 @@ struct InfoCommand: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
     func run() async throws {
+        try await self.api.demandOwnDatacenter()
         let answer = try await self.api.client().demand(.GET, "/v1/agent/self", failing: "Error querying agent")
         let stats = try answer.decoded(AgentSelf.self).Stats ?? [:]
         if self.api.format == .json {
@@ -28,6 +29,7 @@ struct LeaveCommand: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
     func run() async throws {
+        try await self.api.demandOwnDatacenter()
         _ = try await self.api.client().demand(.PUT, "/v1/agent/leave", failing: "Error leaving")
         self.api.showDone("Graceful leave complete")
     }
@@ -37,7 +39,8 @@ struct JoinCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "join", abstract: "Connects an agent to another server")
     @OptionGroup(title: "HTTP API") var api: APIOptions
-    @Flag(name: .customLong("wan"), help: "Join another datacenter.") var wan = false
+    @Flag(name: .customLong("wan"), help: "Accepted without effect: serai datacenter join links datacenters.") var wan =
+        false
     @Argument(help: "Addresses.") var addresses: [String] = []
 
     func run() async throws {
@@ -47,6 +50,7 @@ struct JoinCommand: AsyncParsableCommand {
             throw CommandFailure(
                 "Only retry_join in the agent's configuration can ask a cloud provider or a program. Name an address.")
         }
+        try await self.api.demandOwnDatacenter()
         let client = try self.api.client()
         var joined = 0
         for address in self.addresses {
@@ -59,6 +63,7 @@ struct JoinCommand: AsyncParsableCommand {
                 Output.error("\(error)")
             }
         }
+        if self.wan { Output.error("-wan links no datacenters. Use serai datacenter token and serai datacenter join.") }
         if joined == 0 { throw CommandFailure("Failed to join any nodes.") }
         self.api.showDone("Successfully joined cluster by contacting \(joined) nodes.")
     }
@@ -70,6 +75,7 @@ struct ReloadCommand: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
     func run() async throws {
+        try await self.api.demandOwnDatacenter()
         let reply: AgentReply = try await self.api.client().demand(.PUT, "/v1/agent/reload", failing: "Error reloading")
         let keys: [String] = reply.headers["x-serai-needs-restart"]?.split(separator: ", ").map(String.init) ?? []
         if self.api.format == .json { return Output.line(try JSONText.of(["NeedsRestart": keys])) }

@@ -37,6 +37,7 @@ struct DoctorCommand: AsyncParsableCommand {
     private func report() async -> Report {
         let client: APIClient
         do {
+            try await self.api.demandOwnDatacenter()
             client = try self.api.client()
         } catch {
             return Self.failure(

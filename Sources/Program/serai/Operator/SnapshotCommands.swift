@@ -104,7 +104,7 @@ struct SnapshotSave: AsyncParsableCommand {
         for part in self.parts.split(separator: ",") {
             switch part {
             case "version": name += "-" + (config.Version ?? "")
-            case "dc": name += "-" + config.Datacenter
+            case "dc": name += "-" + (client.datacenter.flatMap { $0.isEmpty ? nil : $0 } ?? config.Datacenter)
             case "node": name += "-" + config.NodeName
             case "status": name += self.api.stale ? "-stale" : "-leader"
             default: throw CommandFailure("Error! -append-filename must be version, dc, node or status, not \(part)")
