@@ -135,7 +135,7 @@ public struct AgentRoutes {
                 .put, "/v1/event/fire/*", self.events.fire, of: .event, needs: .named(.write, .event), retry: .numbered),
             Route(
                 .get, NodePath.events, self.events.everywhere, of: .event, needs: .byContent, lists: .events,
-                audit: .internalCall),
+                audit: .internalCall, traits: .repeatsBodies),
             Route(
                 .get, "/v1/event/list", self.events.list, of: .event, needs: .byContent, lists: .events,
                 answeredBy: .thisNode),

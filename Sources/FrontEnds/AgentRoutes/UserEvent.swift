@@ -146,7 +146,7 @@ final class EventResponses: Sendable {
 
     /// - Parameter events: those that the caller may see.
     func response(to request: APIRequest, listing events: [UserEvent]) -> APIResponse {
-        let key = Key(path: request.path, name: request.query["name"], isPretty: request.query.has("pretty"))
+        let key = Key(path: request.path, name: request.query["name"], isPretty: request.isPretty)
         if let known = self.entries.withLock({ $0.value(for: key) }), known.events == events { return known.response }
         var response: APIResponse = .json(request, capacity: events.count * 256) { writer in
             writer.array(events) { $0.event($1) }

@@ -125,7 +125,7 @@ public struct APIRequest: Sendable {
 
     public var acceptsText: Bool { self.accept.hasPrefix("text/plain") }
 
-    var isPretty: Bool { self.received.isAlwaysPretty || (!self.query.isEmpty && self.query.has("pretty")) }
+    public var isPretty: Bool { self.received.isAlwaysPretty || (!self.query.isEmpty && self.query.has("pretty")) }
 
     /// Parses the body as JSON. An error's text begins with `what`.
     public func json(_ what: String = "Request decode failed: ") throws(APIError) -> JSONValue {

@@ -84,7 +84,7 @@ private struct CoordinateRow: Sendable, ProtectedRow {
     }
 
     static func all(in registry: Registry) -> Answer<[CoordinateRow]> {
-        registry.documents("coordinate").map { (documents: [Document]) -> [CoordinateRow] in
+        registry.documents(Registry.coordinateKind).map { (documents: [Document]) -> [CoordinateRow] in
             DecodedDocuments.value(of: documents) { () -> [CoordinateRow] in
                 registry.coordinates().value.map { CoordinateRow(node: $0.node, coordinate: $0.coordinate) }
             }

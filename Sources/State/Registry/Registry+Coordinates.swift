@@ -3,7 +3,7 @@ import Units
 
 // Network coordinates: one document for each node. It is deleted with the node.
 extension Registry {
-    static let coordinateKind = "coordinate"
+    public static let coordinateKind = "coordinate"
 
     private static func coordinateName(_ node: String) -> String {
         String(decoding: foldedKey(node).bytes, as: UTF8.self)

@@ -84,6 +84,8 @@ public final class Route: Sendable {
         public static var asksProvider: Traits { Traits(rawValue: 1 << 7) }
         /// Only agents may number this write.
         public static var refusesIdempotencyKey: Traits { Traits(rawValue: 1 << 8) }
+        /// The handler sets `cached`, so an agent tells its server which body it has. `answersFromCache` implies this.
+        public static var repeatsBodies: Traits { Traits(rawValue: 1 << 15) }
     }
 
     public let method: APIMethod

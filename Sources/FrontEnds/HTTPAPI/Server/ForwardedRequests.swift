@@ -228,7 +228,7 @@ extension HTTPAPI {
             peer.headers.append(PeerHeader(ForwardedHeader.parts, ""))
         }
         // The target of a blocking query is new each time.
-        let mayRecur: Bool = request.has(.answersFromCache) && !request.isBlocking
+        let mayRecur: Bool = (request.has(.answersFromCache) || request.has(.repeatsBodies)) && !request.isBlocking
         let offered: CachedBody? = mayRecur ? self.receivedBodies.offer(in: &peer) : nil
         let (timeout, retry) = (try self.forwardTimeout(request), self.retry(of: request))
         request.auditNote?.begin()
