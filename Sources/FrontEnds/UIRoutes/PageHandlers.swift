@@ -55,10 +55,12 @@ enum PageHandlers {
         return String(hash, radix: 36)
     }()
 
-    /// - Parameter rest: the path after the content path.
+    /// - Parameters:
+    ///   - rest: the path after the content path.
+    ///   - others: the linked datacenters.
     static func answer(
-        _ rest: ArraySlice<UInt8>, _ settings: WebUISettings, datacenter: String, hasAccessLists: Bool,
-        hasMetrics: Bool
+        _ rest: ArraySlice<UInt8>, _ settings: WebUISettings, datacenter: String, others: [String],
+        hasAccessLists: Bool, hasMetrics: Bool
     ) -> APIResponse {
         let parts = String(decoding: rest, as: UTF8.self).split(separator: "/")
         if parts.count == 3, parts[0] == "assets", let file = self.files[String(parts[2])] {
@@ -68,13 +70,16 @@ enum PageHandlers {
             response.cached = file.body
             return response.with("Cache-Control", isCurrent ? "public, max-age=31536000, immutable" : "no-store")
         }
+        // Without access control the first answer needs no token, so browsers ask for it while scripts load.
+        // With links, the page may be about another datacenter.
+        let isEarly: Bool = !hasAccessLists && others.isEmpty
         var page = String(buffer: self.files["index.html"]?.body.plain ?? ByteBuffer())
         for (name, value) in [
             ("path", settings.contentPath), ("files", "\(settings.contentPath)assets/\(self.version)/"),
-            ("datacenter", datacenter), ("access", hasAccessLists ? "on" : "off"),
+            ("datacenter", datacenter), ("others", others.joined(separator: " ")),
+            ("access", hasAccessLists ? "on" : "off"),
             ("dashboard", settings.serviceDashboard), ("metrics", hasMetrics ? "on" : "off"),
-            // Without access control the first answer needs no token, so browsers ask for it while scripts load.
-            ("early", hasAccessLists ? "none" : "preload"),
+            ("early", isEarly ? "preload" : "none"),
         ] { page.replace("{{\(name)}}", with: escapedForHTML(value)) }
         // The address of a login's end contains its code, so no browser may keep that page.
         return self.response("text/html; charset=utf-8", ByteBuffer(string: page))
@@ -103,8 +108,11 @@ extension HTTPAPI {
         if !isRead {
             return APIResponse.text(405, "method \(request.method.name) not allowed").with("Allow", "OPTIONS,GET")
         }
+        // Only servers know the suspended links.
+        let links: [String]? = self.datacenters?.statuses.dropFirst().map { $0.name }
         return PageHandlers.answer(
             request.path.dropFirst(root.count), settings, datacenter: self.cluster.identity.datacenter,
+            others: links ?? self.cluster.otherDatacenters,
             hasAccessLists: self.callers.isEnabled, hasMetrics: self.settings.metrics != nil)
     }
 }

@@ -32,6 +32,9 @@ static const unsigned char api_js[] = {
 static const unsigned char cluster_js[] = {
 #embed "files/cluster.js"
 };
+static const unsigned char datacenters_js[] = {
+#embed "files/datacenters.js"
+};
 static const unsigned char dialog_js[] = {
 #embed "files/dialog.js"
 };
@@ -135,6 +138,7 @@ static const struct web_ui_file files[] = {
     {"access.js", JS, access_js, sizeof access_js},
     {"api.js", JS, api_js, sizeof api_js},
     {"cluster.js", JS, cluster_js, sizeof cluster_js},
+    {"datacenters.js", JS, datacenters_js, sizeof datacenters_js},
     {"dialog.js", JS, dialog_js, sizeof dialog_js},
     {"doctor.js", JS, doctor_js, sizeof doctor_js},
     {"dom.js", JS, dom_js, sizeof dom_js},

@@ -1,8 +1,9 @@
 // Requests to this agent's HTTP API, and the state of the connection to the servers.
 
+import { datacenter, isFar, own } from './places.js'
 import { pause } from './since.js'
 
-const key = 'serai-token'
+const key = own('serai-token')
 const listeners = new Set()
 
 /** What the page knows about its connection. */
@@ -37,6 +38,9 @@ export class Refusal extends Error {
   }
 }
 
+/** The address of each request. Routes that an agent answers itself ignore `dc`, so ask them only at home. @param {string} path below /v1/ */
+export const url = path => `/v1/${path}${isFar ? `${path.includes('?') ? '&' : '?'}dc=${encodeURIComponent(datacenter)}` : ''}`
+
 /**
  * @param {string} path below /v1/
  * @param {AbortSignal} [signal]
@@ -50,7 +54,7 @@ export async function get(path, signal, secret = token.get()) {
 }
 
 async function ask(path, signal, secret = token.get()) {
-  const response = await fetch(`/v1/${path}`, { signal, headers: secret ? { 'X-Consul-Token': secret } : {} })
+  const response = await fetch(url(path), { signal, headers: secret ? { 'X-Consul-Token': secret } : {} })
   const text = await response.text()
   if (!response.ok) throw new Refusal(response.status, text.trim())
   return {
@@ -69,7 +73,9 @@ async function ask(path, signal, secret = token.get()) {
  */
 export async function send(method, path, body) {
   const secret = token.get()
-  const response = await fetch(`/v1/${path}`, { method, body, headers: secret ? { 'X-Consul-Token': secret } : {} })
+  // If the link was removed, a config entry would be written at home. A read fails then.
+  if (isFar && path.startsWith('config')) await get('status/leader')
+  const response = await fetch(url(path), { method, body, headers: secret ? { 'X-Consul-Token': secret } : {} })
   const text = await response.text()
   if (!response.ok) throw new Refusal(response.status, text.trim())
   return { value: text && JSON.parse(text), index: Number(response.headers.get('X-Consul-ModifyIndex') ?? 0) }
@@ -137,7 +143,7 @@ export async function watchConnection(signal) {
       tell({ lost: null, heard: new Date(), isLeaderless: leader === '' })
     } catch (error) {
       pause()
-      const isLeaderless = error instanceof Refusal && /leader/i.test(error.message)
+      const isLeaderless = error instanceof Refusal && /^(?!Remote DC).*leader/is.test(error.message)
       if (isLeaderless) tell({ lost: null, heard: new Date(), isLeaderless })
       else tell({ lost: connection.lost ?? connection.heard ?? new Date(), isAgentLost: error instanceof TypeError })
     }

@@ -1,13 +1,13 @@
 // Cluster: how many servers may be lost, what each of them says, and what runs out next.
 
-import { connection, follow, followJournal, get, send, token } from './api.js'
+import { connection, follow, followJournal, get, send, token, url } from './api.js'
 import { ask } from './dialog.js'
 import { diagnosis, examine, findings } from './doctor.js'
 import { count, h, list, many, patch, sign } from './dom.js'
 import { moment } from './history.js'
 import { size } from './keytree.js'
 import { absences } from './lasthour.js'
-import { to, toNode } from './places.js'
+import { datacenter, others, to, toNode } from './places.js'
 
 /**
  * @typedef {{DiskFree: number|null, DiskTotal: number|null, StoredBytes: number, CertificateSeconds: number, WriteMilliseconds: (number|null)[]}} Figures
@@ -25,7 +25,7 @@ const day = 86_400
 export function open(main, signal) {
   /** @type {Cluster|undefined} */
   let cluster
-  let refusal, nodes, roots, said = ''
+  let refusal, nodes, roots, links, said = ''
   /** When nodes were registered, lost and found within the last hour; nothing if the token may not see all. @type {any[]|undefined} */
   let lost
   const page = { title: 'Cluster', heard: '', draw }
@@ -39,6 +39,7 @@ export function open(main, signal) {
   }, signal)
 
   examine(signal, draw)
+  if (others) import('./datacenters.js').then(({ followLinks }) => { links = followLinks(signal, draw) })
 
   function draw() {
     if (signal.aborted) return
@@ -52,7 +53,7 @@ export function open(main, signal) {
       h('header', { class: 'title' }, h('div', {}, h('h1', {}, text), h('p', {}, about, said && h('span', { role: 'status' }, ` ${said}`))),
         h('div', { class: 'tools' }, h('button', { type: 'button', disabled: isOff, onclick: snapshot }, 'Save a snapshot'),
           cluster.Servers.filter(server => server.Voter).length > 1 && h('button', { type: 'button', disabled: isOff, onclick: () => handOver() }, 'Hand over the lead…'))),
-      diagnosis(), servers(cluster), h('div', { class: 'three' }, writes(cluster), versions(), ahead(cluster))))
+      diagnosis(), servers(cluster), links?.(), h('div', { class: 'three' }, writes(cluster), versions(), ahead(cluster))))
   }
 
   /** @param {Cluster} cluster */
@@ -188,9 +189,9 @@ export function open(main, signal) {
     said = 'Saving…'
     draw()
     try {
-      const response = await fetch('/v1/snapshot', { headers: token.get() ? { 'X-Consul-Token': token.get() } : {} })
+      const response = await fetch(url('snapshot'), { headers: token.get() ? { 'X-Consul-Token': token.get() } : {} })
       if (!response.ok) throw new Error(response.status === 403 ? 'your token may not do this (acl = "write")' : await response.text())
-      const link = h('a', { href: URL.createObjectURL(await response.blob()), download: `serai-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}.snap` })
+      const link = h('a', { href: URL.createObjectURL(await response.blob()), download: `serai-${others ? `${datacenter}-` : ''}${new Date().toISOString().slice(0, 19).replaceAll(':', '')}.snap` })
       link.click()
       setTimeout(() => URL.revokeObjectURL(link.href), 60_000)
       said = 'The snapshot is with your downloads.'

@@ -3,6 +3,7 @@
 import { get, send, token } from './api.js'
 import { h, many, sign } from './dom.js'
 import { copy } from './jump.js'
+import { isFar } from './places.js'
 import { clock } from './since.js'
 
 /**
@@ -56,6 +57,8 @@ const lacking = () => () => ['What serai doctor finds needs a token with the per
 
 /** Looks while the page is open and in sight. @param {AbortSignal} signal @param {() => void} changed */
 export function examine(signal, changed) {
+  // An agent examines only its own datacenter.
+  if (isFar) return
   const after = time => { if (!document.hidden && Date.now() - current().at > time) look() }
   const timer = setInterval(() => after(Date.now() - changedAt < unrest ? shortPause : pause), 1000)
   signal.addEventListener('abort', () => clearInterval(timer))

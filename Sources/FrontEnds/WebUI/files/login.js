@@ -2,7 +2,7 @@
 
 import { get, send, token } from './api.js'
 import { h } from './dom.js'
-import { path } from './places.js'
+import { own, path } from './places.js'
 import { clock } from './since.js'
 import { nameOf, until } from './tokens.js'
 
@@ -15,7 +15,7 @@ import { nameOf, until } from './tokens.js'
 
 /** Identity providers send the browser here. Consul's interface has the same address. */
 const back = `${location.origin}${path}oidc/callback`
-const begunKey = 'serai-login', madeKey = 'serai-login-made'
+const begunKey = 'serai-login', madeKey = own('serai-login-made')
 const longest = 65_536
 
 const isJWT = text => /^ey[\w-]+\.[\w-]+\.[\w-]+$/.test(text)

@@ -6,7 +6,7 @@ import { cut, h, patch } from './dom.js'
 import { causes, stateOf, troubled } from './health.js'
 import { actions, copy, hasLetters, help, jump, nameIn } from './jump.js'
 import { arrivals, forget, remember, roots } from './lasthour.js'
-import { datacenter, read } from './places.js'
+import { datacenter, isFar, others, read } from './places.js'
 import { clock, goOn, isUnsure, note, pause } from './since.js'
 
 /** Each page has a script of its own, so that the first one opens soon. index.html names those that most people need. */
@@ -22,6 +22,7 @@ const parents = { service: 'services', node: 'nodes' }
 const root = document.documentElement
 const by = id => document.getElementById(id)
 const main = by('main')
+if (others) await (await import('./datacenters.js')).arrive(main)
 const hasAccessLists = root.dataset.access === 'on'
 
 const state = { /** @type {any} */ overview: null, isFiltered: false, /** @type {Error|null} */ refusal: null }
@@ -122,6 +123,7 @@ addEventListener('click', event => {
 
 /** Opens one of these pages. */
 function go(address) {
+  if (others && read(new URL(address, location.href).pathname).datacenter !== datacenter) return location.assign(address)
   history.replaceState({ position: scrollY }, '')
   history.pushState({ position: 0 }, '', address)
   open()
@@ -217,7 +219,7 @@ function notes() {
   const isHere = place.datacenter === datacenter
   patch(by('notes'),
     lost && h('div', { class: 'note warning', key: 'lost' },
-      h('b', {}, `No response from ${isAgentLost ? 'this agent' : 'the servers'} since ${clock(lost)}. `),
+      h('b', {}, `No response from ${isAgentLost ? 'this agent' : isFar ? datacenter : 'the servers'} since ${clock(lost)}. `),
       'What you see is of that moment. Trying again.'),
     !lost && isLeaderless && h('div', { class: 'note warning', key: 'stale' }, h('b', {}, 'The servers have no leader. '), 'What you see may be old.'),
     !isHere && h('div', { class: 'note', key: 'datacenter' }, `This is ${datacenter}. There is no way to ${place.datacenter}.`))

@@ -1,9 +1,20 @@
 // The addresses of pages. They are Consul's where Consul has the same page.
 
-export const { path, datacenter } = document.documentElement.dataset
+/** `home` is the datacenter of this agent. `others` has the linked ones, with spaces between them. */
+export const { path, datacenter: home, others } = document.documentElement.dataset
 
 /** The pages and what Consul calls them. Its sections of a service are sections of our page. */
 const older = { overview: 'now', license: 'now', intentions: 'mesh' }
+
+/** A login at an identity provider ends on the page where it began. */
+const first = location.pathname === `${path}oidc/callback` ? new URL(JSON.parse(sessionStorage.getItem('serai-login'))?.address ?? path, location.href) : location
+
+/** All requests go there. A switch loads the document again, so nothing of one datacenter is left under the name of another. */
+export const datacenter = others ? read(first.pathname, first.hash).datacenter : home
+export const isFar = datacenter !== home
+
+/** A key of the tab's storage. Each datacenter has its own login and drafts. @param {string} key */
+export const own = key => isFar ? `${key} ${datacenter}` : key
 
 /**
  * Reads an address. What does not exist here leads to the nearest page that does.
@@ -18,7 +29,7 @@ export function read(pathname, hash = '') {
   let parts = text.split('/').filter(part => part !== '').map(decode)
   // Namespaces and partitions of Consul Enterprise: /ui/_default/~default/dc1/…
   while (/^[_~]/.test(parts[0] ?? '')) parts = parts.slice(1)
-  const [place = datacenter, page = 'now', name, ...rest] = parts
+  const [place = home, page = 'now', name, ...rest] = parts
   if (page === 'services' && name !== undefined) {
     // …/services/NAME/instances/NODE/ID, and …/services/NAME/NODE/ID in older versions.
     const instance = rest[0] === 'instances' ? rest.slice(1) : rest

@@ -3,10 +3,10 @@
 import { follow, get } from './api.js'
 import { count, h, routed, sign } from './dom.js'
 import { linesOf, stateOf } from './health.js'
-import { to, toService } from './places.js'
+import { isFar, to, toService } from './places.js'
 
-/** A Prometheus can be asked. */
-export const hasMetrics = document.documentElement.dataset.metrics === 'on'
+/** A Prometheus can be asked. It knows only the datacenter of this agent. */
+export const hasMetrics = !isFar && document.documentElement.dataset.metrics === 'on'
 /** Neighbours of each side, and the height of one of them. */
 const most = 8, height = 48
 /** How often Prometheus is asked for the pairs with a service and for all services, and for how many services at most. */
@@ -52,6 +52,7 @@ const seconds = 300
  * @param {AbortSignal} signal @param {(pairs: any[]|undefined, problem: string) => void} show
  */
 export async function calls(signal, show) {
+  if (isFar) return show(undefined, 'they do not cross a link.')
   const known = asking.get(signal), own = known ?? { shows: [] }
   own.shows.push(show)
   if (known) return known.last && show(known.last[0], known.last[1])

@@ -7,7 +7,7 @@ import { count, h, many } from './dom.js'
 import { who } from './history.js'
 import { size } from './keytree.js'
 import { differences } from './lines.js'
-import { toNode, toService } from './places.js'
+import { own, toNode, toService } from './places.js'
 import { age, clock } from './since.js'
 
 /**
@@ -18,7 +18,7 @@ import { age, clock } from './since.js'
 
 /** What was typed stays when one goes to another page. @type {Map<string, Draft>} */
 const drafts = new Map()
-const draftsKey = 'serai-drafts'
+const draftsKey = own('serai-drafts')
 let areKept = false
 addEventListener('beforeunload', event => { if (drafts.size && !areKept) event.preventDefault() })
 
