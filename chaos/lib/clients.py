@@ -24,6 +24,7 @@ NODE = "chaos-clients"  # the node of the sessions; no fault affects it
 LAMENTS = 2000      # how many unanswered requests a process of clients describes
 TIMEOUT = 12        # seconds that a client waits for an answer
 NOT_DONE = (b"No cluster leader", b"rate limit", b"Too Many")
+UNREACHABLE, UNKNOWN = b"Remote DC has no server currently reachable", b"outcome unknown"
 
 
 class Answer:
@@ -35,7 +36,7 @@ class Answer:
     @property
     def certainly_not_done(self):
         return self.status in (0, 400, 404, 413, 429) or (
-            self.status in (500, 503) and any(text in self.body for text in NOT_DONE))
+            self.status in (500, 503) and UNKNOWN not in self.body and any(text in self.body for text in (*NOT_DONE, UNREACHABLE)))
 
     @property
     def rows(self):
@@ -94,9 +95,17 @@ class Client(threading.Thread):
         self.serial += 1
         return f"{self.number}-{self.serial}"
 
+    def routed(self, target):
+        """Adds `?dc` at a node of another datacenter than that of the data."""
+        name = self.book.far.get(self.address)
+        return f"{target}{'&' if '?' in target else '?'}dc={name}" if name else target
+
     def request(self, method, target, body=None, timeout=TIMEOUT, headers=None):
         begun = time.monotonic_ns()
-        answer = self._request(method, target, body, timeout, self.book.credentials | (headers or {}))
+        answer = self._request(method, self.routed(target), body, timeout, self.book.credentials | (headers or {}))
+        if answer.status == 200 and self.address in self.book.far and target.startswith("/v1/kv/"):
+            with self.book.lock:
+                self.book.totals[4 + (method != "GET")] += 1
         if self.book.count(begun, answer, method) == 0:
             self.book.lament(
                 self, f"{method} {target}", (answer.status, answer.body[:200]), (time.monotonic_ns() - begun) / 1e9, 0)
@@ -514,7 +523,7 @@ class Watchers(Client):
         """Sends a query and closes the connection without waiting. The server must free everything that belongs to the query."""
         try:
             connection = http.client.HTTPConnection(self.address, 8500, timeout=1)
-            connection.request("GET", target, headers=self.book.credentials)
+            connection.request("GET", self.routed(target), headers=self.book.credentials)
             time.sleep(self.random.uniform(0, 0.2))
             connection.close()
         except OSError:
@@ -658,9 +667,9 @@ WORKLOADS = {
 class Book:
     """The history of the clients of one process. It is written immediately."""
 
-    def __init__(self, folder, number, stop, healed, totals, is_ours, numbers, token):
+    def __init__(self, folder, number, stop, healed, totals, is_ours, numbers, token, far):
         self.stop, self.healed, self.totals = stop, healed, totals
-        self.is_ours, self.numbers = is_ours, numbers
+        self.is_ours, self.numbers, self.far = is_ours, numbers, far
         self.credentials = {"X-Consul-Token": token} if token else {}
         self.lock = threading.Lock()
         self.history = open(folder / f"history-{number}.jsonl", "w", buffering=1 << 16)
@@ -701,9 +710,9 @@ class Book:
             file.close()
 
 
-def work(folder, number, clients, addresses, seed, pause, stop, healed, totals, is_ours, numbers, token):
+def work(folder, number, clients, addresses, seed, pause, stop, healed, totals, is_ours, numbers, token, far):
     """Runs one process of clients. `clients` is a list of (number, workload)."""
-    book = Book(folder, number, stop, healed, totals, is_ours, numbers, token)
+    book = Book(folder, number, stop, healed, totals, is_ours, numbers, token, far)
     threads = [WORKLOADS[name](n, addresses, seed, book, pause) for n, name in clients]
     for thread in threads:
         thread.start()
@@ -713,9 +722,10 @@ def work(folder, number, clients, addresses, seed, pause, stop, healed, totals, 
 
 
 class Crowd:
-    """All clients, in a few processes. `is_ours`: the servers run Serai. `numbers`: they support `Idempotency-Key`."""
+    """All clients, in a few processes. `is_ours`: the servers run Serai. `numbers`: they support `Idempotency-Key`.
+    `far`: the value of `?dc` for the addresses that need one."""
 
-    def __init__(self, folder, addresses, count, seed, shares, pause, is_ours=True, numbers=True, token="", processes=2):
+    def __init__(self, folder, addresses, count, seed, shares, pause, is_ours=True, numbers=True, token="", processes=2, far=None):
         context = multiprocessing.get_context("fork")
         self.stop, self.healed = context.Event(), context.Event()
         deck = [name for name in WORKLOADS for _ in range(shares.get(name, WORKLOADS[name].share))]
@@ -727,11 +737,11 @@ class Crowd:
         least = self.kinds + [name for name in self.kinds if WORKLOADS[name].wanders]
         names = least + deck
         clients = [(n, names[n % len(names)]) for n in range(max(count, len(least)))]
-        self.totals = [context.Array("q", 4, lock=False) for _ in range(processes)]
+        self.totals = [context.Array("q", 6, lock=False) for _ in range(processes)]
         self.workers = [
             context.Process(
                 target=work, args=(folder, n, clients[n::processes], addresses, seed, pause, self.stop, self.healed,
-                                       self.totals[n], is_ours, numbers, token), daemon=True)
+                                       self.totals[n], is_ours, numbers, token, far or {}), daemon=True)
             for n in range(processes)]
         self.folder = folder
 
@@ -742,6 +752,10 @@ class Crowd:
     def counts(self):
         """Returns the number of requests, acknowledged writes, unknown outcomes and repeated writes so far."""
         return [sum(totals[n] for totals in self.totals) for n in range(4)]
+
+    def far_counts(self):
+        """Returns the number of successful reads and writes of keys with `?dc` so far."""
+        return [sum(totals[n] for totals in self.totals) for n in (4, 5)]
 
     def failures(self):
         """Returns the answers that clients did not understand."""

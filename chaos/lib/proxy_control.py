@@ -5,15 +5,13 @@ import sys
 
 
 class ProxyControl:
-    def __init__(self, here, network, names, seed, log):
+    def __init__(self, here, network, pairs, seed, log):
         self.process = subprocess.Popen(
             [sys.executable, str(here / "lib/proxy.py"), str(seed)], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
             stderr=log, text=True)
-        for source in names:
-            for target in names:
-                if source != target:
-                    answer = self._tell({"listen": source, "to": target, "address": network.addresses[target]}, True)
-                    network.redirect(source, target, answer["port"])
+        for source, target in pairs:
+            answer = self._tell({"listen": source, "to": target, "address": network.addresses[target]}, True)
+            network.redirect(source, target, answer["port"])
 
     def set(self, source, target, faults):
         self._tell({"from": source, "to": target, "faults": faults})

@@ -6,6 +6,7 @@ import time
 from typing import Any
 
 import copies
+import datacenters
 import faults
 import overload
 
@@ -107,5 +108,5 @@ class ShutOut(faults.Membership):
 
 FAULTS: dict[str, type[faults.Fault]] = faults.FAULTS | {
     "recover": Recover, "rotate-key": RotateKey, "shut-out": ShutOut, "flood": overload.Overload,
-    "clone": copies.Clone, "fork": copies.Fork, "return": copies.Return,
+    "clone": copies.Clone, "fork": copies.Fork, "return": copies.Return, "cut-datacenters": datacenters.Cut,
 }  # fmt: skip

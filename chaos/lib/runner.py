@@ -1,6 +1,7 @@
 """One run of one scenario: starts a cluster, makes the faults, ends them, checks the state, and judges the history."""
 import collections
 import concurrent.futures
+import itertools
 import json
 import os
 import pathlib
@@ -17,6 +18,7 @@ import types
 
 import clients
 import consul
+import datacenters
 import deploy
 import doctor
 import drills
@@ -86,6 +88,9 @@ class Run:
         #: What lives beside the agents: sidecars, services that never fall ill.
         self.guests = []
         self.views = None
+        self.datacenters = None
+        #: The datacenter of this cluster, and the number of its first server and agent.
+        self.datacenter, self.first = "dc2" if scenario.datacenters else "dc1", 1
         #: By the name of an agent that was cut off from all servers: until when it may be critical.
         self.excused = {}
         #: What doctor and the alerts said of each fault: see drills.py.
@@ -122,13 +127,13 @@ class Run:
         self.cluster = kind(self.folder / "nodes", self.network, binary, shims, self.count)
         if self.is_production:
             self.cluster.token = production.MANAGEMENT
-        for number in range(1, self.count + 1):
+        for number in range(self.first, self.first + self.count):
             self.prepare(self.cluster.add(f"server-{number}"))
-        for number in range(1, self.scenario.agents + 1):
+        for number in range(self.first, self.first + self.scenario.agents):
             self.prepare(self.cluster.add(f"agent-{number}"))
         if self.scenario.proxy:
-            self.proxy = ProxyControl(self.here, self.network, [node.name for node in self.cluster.servers], self.seed,
-                                      open(self.folder / "proxy.log", "w"))
+            pairs = itertools.permutations([node.name for node in self.cluster.servers], 2)
+            self.proxy = ProxyControl(self.here, self.network, pairs, self.seed, open(self.folder / "proxy.log", "w"))
         for _ in range(races):
             self.race()
         for node in self.cluster.nodes.values():
@@ -209,6 +214,9 @@ class Run:
             extra = revocations.CONFIG | (extra or {})
         if self.is_production:
             extra = production.config(node.is_server) | (extra or {})
+        if scenario.datacenters:
+            servers = [f"10.77.0.{self.first + number}:{nodes.RPC}" for number in range(self.count)]
+            extra = {"datacenter": self.datacenter, "retry_join": servers} | (extra or {})
         node.configure(self.count if expect else None, extra)
         if scenario.clock:
             node.let_clock_be_set()
@@ -227,7 +235,7 @@ class Run:
     @property
     def is_production(self):
         """True for the setting of production.py. In it, the released version gives proxies at client agents no configuration."""
-        wanted = self.scenario.mesh or self.scenario.views or self.scenario.has_flood
+        wanted = self.scenario.mesh or self.scenario.views or self.scenario.has_flood or self.scenario.datacenters
         return wanted and self.cluster.is_ours and not self.scenario.previous
 
     def members(self):
@@ -586,12 +594,21 @@ class Run:
 
     def perform(self):
         self.build(self.scenario.races)
-        addresses = [node.address for node in self.cluster.nodes.values()]
+        far = {}
+        if self.scenario.datacenters:
+            if not self.cluster.is_ours:
+                raise Invalid("Consul links its datacenters in another way")
+            home = Run(self.scenario, self.options, self.network, self.here, self.folder / "nodes/dc1")
+            self.datacenters = datacenters.Datacenters(self, home)
+            self.guests.append(self.datacenters)
+            far = self.datacenters.join()
+        addresses = [*far, *(node.address for node in self.cluster.nodes.values())]
         self.crowd = clients.Crowd(
             self.folder, addresses, self.options.clients or self.scenario.clients, self.seed, self.scenario.shares,
-            self.scenario.pause, self.cluster.is_ours, self.cluster.is_ours and not self.scenario.previous, self.client_token)
+            self.scenario.pause, self.cluster.is_ours, self.cluster.is_ours and not self.scenario.previous, self.client_token,
+            far=far)
         self.crowd.start()
-        self.guests = [guest(self) for wanted, guest in (
+        self.guests += [guest(self) for wanted, guest in (
             (self.scenario.mesh, sidecars.Sidecars), (self.scenario.health, health.Vigil),
             (self.scenario.access, revocations.Revocations)) if wanted]
         if self.scenario.views:
@@ -609,6 +626,8 @@ class Run:
         self.break_things()
         self.phase = "heals"
         self.heal()
+        if self.datacenters:
+            self.datacenters.heal()
         if bystanders:
             bystanders.settle()
         self.phase = "works again"
@@ -712,7 +731,7 @@ def perform(scenario, options, net, here):
     if scenario.deploy:
         return report.write(run, *attempt(run, lambda: deploy.perform(run)))
     findings, trouble = attempt(run, run.perform) if scenario.faults and options.only != "drills" else ([], None)
-    if not options.consul and options.only != "history" and not scenario.has_flood:
+    if not options.consul and options.only != "history" and not scenario.has_flood and not scenario.datacenters:
         second = Run(scenario, options, net, here, run.folder / "drills")
         _, second_trouble = attempt(second, drills.Drills(second).perform)
         run.drilled, trouble = second.drilled, trouble or second_trouble

@@ -20,6 +20,7 @@
     health = true          # services beside the agents whose checks always pass: see health.py
     access = true          # turns access control on, and creates and deletes tokens: see revocations.py
     views = true           # checks what the agents answer from their memory, under default deny: see views.py
+    datacenters = true     # the cluster is dc2, and clients also reach it through dc1; no drills: see datacenters.py
     previous = true        # the cluster starts with the released version
     expected_log = ["…"]   # regular expressions for errors in the log that this scenario causes
 
@@ -27,7 +28,7 @@
     [config]               # added to the configuration of every server
     [floors]               # minimum numbers for a valid run: operations (per second), elections, snapshots, faults
 
-    [[fault]]              # see faults.py, repairs.py and overload.py
+    [[fault]]              # see faults.py, repairs.py, overload.py and datacenters.py
     kind = "kill"
     target = "leader"
     every = [3, 6]
@@ -47,7 +48,7 @@ import repairs
 KNOWN = {
     "about": str, "servers": int, "agents": int, "seconds": int, "clients": int, "pause": (int, float), "disk": int,
     "watch_disk": bool, "slow_sync": bool, "proxy": bool, "clock": bool, "preload": int, "races": int, "expected_log": list,
-    "no_failures": bool, "mesh": bool, "envoy": bool, "health": bool, "access": bool, "views": bool,
+    "no_failures": bool, "mesh": bool, "envoy": bool, "health": bool, "access": bool, "views": bool, "datacenters": bool,
     "previous": bool, "deploy": bool, "shares": dict, "config": dict, "floors": dict, "fault": list, "drill": list,
 }
 FLOORS = {"operations": 50, "elections": 0, "snapshots": 0, "faults": 1}
@@ -92,6 +93,11 @@ class Scenario:
         self.deploy = data.get("deploy", False)
         if self.deploy and (not (self.mesh and self.envoy) or self.agents < 3 or self.faults or self.drills or self.previous):
             raise Mistake(f"{name}: deploy needs mesh, envoy and three agents, and takes no fault, drill or previous")
+        self.datacenters = data.get("datacenters", False)
+        if self.datacenters != any(fault.get("kind") == "cut-datacenters" for fault in self.faults):
+            raise Mistake(f"{name}: datacenters = true and the fault cut-datacenters need each other")
+        if self.datacenters and (self.proxy or self.access or self.previous or self.disk or self.preload or self.drills):
+            raise Mistake(f"{name}: datacenters takes no proxy, access, previous, disk, preload or drill")
         if self.mesh and self.agents < 2:
             raise Mistake(f"{name}: mesh needs two agents")
         if (self.mesh or self.views) and self.access:
