@@ -207,6 +207,12 @@ let modules: [Module] = [
         imports: ["Units", "Protocol", "Raft", "Registry", "Threads", "Storage", "Transport", "ClusterAPI"],
         products: [nioCore, logging, deque], testProducts: [nioPosix]),
     Module(
+        path: "Cluster/Federation",
+        imports: [
+            "JSON", "Units", "Protocol", "Registry", "Cryptography", "Certificates", "Transport", "ClusterAPI", "Audit",
+            "NodeParts",
+        ], products: [logging]),
+    Module(
         path: "Cluster/Server",
         imports: [
             "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Diagnosis", "Files", "Threads",
@@ -399,7 +405,7 @@ let modules: [Module] = [
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "ConsulGossip",
             "ConsulTakeover", "ConsulImport", "Migration", "Statsd", "Files", "Sockets", "APIModel", "RestorePreview",
-            "Allocator", "Fairness",
+            "Allocator", "Fairness", "Federation",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),

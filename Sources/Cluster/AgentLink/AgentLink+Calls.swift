@@ -249,6 +249,8 @@ extension AgentLink: NodeAPI, RequestForwarder {
     public var intervalFactor: UInt64 {
         min(1 + self.state.withLock { $0.core.spreadTime }.rawValue / 2_000_000_000, 5)
     }
+    public var otherDatacenters: [String] { self.state.withLock { $0.datacenters } }
+
     public var isInCatalog: Bool { self.state.withLock { $0.core.isInCatalog } }
     /// True once a server has had this node as failed when this process asked for a lease.
     public var hasFailed: Bool { self.state.withLock { $0.hasFailed } }

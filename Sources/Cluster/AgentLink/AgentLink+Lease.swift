@@ -123,6 +123,7 @@ extension AgentLink {
             if response.error.isEmpty {
                 self.state.withLock {
                     ($0.trust.step, $0.hasRemovals) = (response.ack.trustStep, response.ack.removalsWait)
+                    $0.datacenters = response.ack.datacenters
                 }
                 self.learn(shutOut: response.ack.shutOut.suffix(GenerationGate.ignoredMax).map { NodeID($0) })
             }

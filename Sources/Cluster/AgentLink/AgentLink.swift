@@ -71,6 +71,7 @@ public final class AgentLink: Sendable {
         var singleAttempts: Int = 0
         var hasFailed: Bool = false
         var hasRemovals: Bool = false
+        var datacenters: [String] = []
         /// The last answer to `nodeCatalog`. A server does not send the same rows again.
         var catalog: PeerNodeCatalog = PeerNodeCatalog()
         /// The calls under way on a connection that was opened only for them, by address.

@@ -124,6 +124,11 @@ public struct CertificateAuthority: Sendable {
             trusted: [self.secret.step == .switching ? number - 1 : number, last])
     }
 
+    /// The pins of the trusted CAs in hexadecimal, sorted. There are two while the cluster's key is being replaced.
+    public var trustedPins: [String] {
+        [self.issuer, self.other].compactMap { $0.map { Hex.encode(publicKeyHash($0.certificate.publicKey)) } }.sorted()
+    }
+
     /// The trusted CAs beside this one.
     private func authorities(beside issuer: Issuer) -> [[UInt8]] {
         [self.issuer, self.other].compactMap { $0?.certificate }.filter { $0 != issuer.certificate }.map(\.der)

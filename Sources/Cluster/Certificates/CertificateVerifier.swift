@@ -96,6 +96,16 @@ public struct CertificateVerifier: Sendable {
         )
     }
 
+    /// Checks the chain of another cluster's server against the CA in that chain. Anybody can make such a chain. So it
+    /// proves only that this CA has signed it, and the caller must compare the CA's pin.
+    public static func check(foreign chainDER: [[UInt8]], now: UnixSeconds) throws(CertificatesError) -> VerifiedChain {
+        guard chainDER.count >= 2 else { throw .untrustedCertificate("no CA presented") }
+        let claimed: NodeIdentity = try Self.identity(of: Self.parse(chainDER[0]))
+        guard claimed.role == .server else { throw .untrustedCertificate("not a server's certificate") }
+        return try CertificateVerifier(clusterID: claimed.clusterID, caDER: chainDER[1])
+            .check(chainDER: chainDER, now: now)
+    }
+
     /// True if the chain is that of a server, and leads over cross certificates to a CA that is trusted here. Then a majority of
     /// the servers has replaced this CA. The chain is public, so this says nothing about who has shown it.
     public func provesReplacement(chainDER: [[UInt8]]) -> Bool {

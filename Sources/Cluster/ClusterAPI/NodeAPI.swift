@@ -65,6 +65,9 @@ public protocol NodeAPI: Sendable {
     /// Returns when the topic may have changed since the state with the applied index `index`, or when the time is over.
     func waitForChange(of topic: ViewTopic, after index: LogIndex, timeout: Nanoseconds) async throws(ClusterError)
 
+    /// The linked datacenters as far as this node knows, the nearest first.
+    var otherDatacenters: [String] { get }
+
     /// This node's network coordinate. Nil while it is unknown, or when coordinates are disabled.
     var coordinate: Coordinate? { get }
 
@@ -87,6 +90,7 @@ public protocol NodeAPI: Sendable {
 }
 
 extension NodeAPI {
+    public var otherDatacenters: [String] { [] }
     public func observeCopies(_ observer: @escaping @Sendable () -> Void) {}
 
     public func readyView(of topic: ViewTopic) -> TopicView? { nil }
@@ -110,12 +114,15 @@ public enum ForwardRetry: Sendable {
     case always
 }
 
-/// Forwards whole requests from a client agent to a server.
-public protocol RequestForwarder: AnyObject, Sendable {
+/// Forwards whole requests to a server, of this datacenter or of another one.
+public protocol HTTPForwarder: AnyObject, Sendable {
     func forward(
         _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds
     ) async throws(ClusterError) -> PeerHTTPResponse
+}
 
+/// Forwards whole requests from a client agent to a server.
+public protocol RequestForwarder: HTTPForwarder {
     /// The fast path of `forward` without a task. `completion` is called once on any thread and must return quickly.
     func forward(
         _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds,

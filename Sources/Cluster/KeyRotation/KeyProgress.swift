@@ -46,7 +46,7 @@ public struct KeyProgress: Sendable {
     ///   - without: is not obeyed for servers unless most voters have taken the step.
     public init(
         _ secret: ClusterSecret, reports: [KeyReport], agents: [String: Bool], certified: Set<String> = [],
-        without: Set<String> = []
+        without: Set<String> = [], links: [KeyStatus.Wait] = []
     ) {
         self.secret = secret
         self.certified = certified
@@ -69,7 +69,7 @@ public struct KeyProgress: Sendable {
         let hasMajority = 2 * voters > reports.count { $0.server.isVoter }
         let others =
             secret.step == .issuing ? self.uncertified(agents, connections) : self.oldConnections(among: connections)
-        waits.merge(others.map { ($0.node, $0) }) { first, _ in first }
+        waits.merge((others + links).map { ($0.node, $0) }) { first, _ in first }
         self.waiting = waits.values
             .filter { !without.contains($0.node) || ($0.isServer && !hasMajority) || secret.step == nil }
             .sorted { $0.isServer != $1.isServer ? $0.isServer : $0.node < $1.node }

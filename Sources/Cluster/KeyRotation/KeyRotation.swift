@@ -19,6 +19,7 @@ public protocol KeyRotationPorts: ServerAPI {
     /// The connections that other nodes have opened to this server.
     var keyConnections: [PeerKeyConnection] { get }
     var keyMemory: KeyRotation.Memory { get }
+    var datacenters: (any DatacenterAPI)? { get }
 
     /// Merges a secret into this server's own. The result is durable and in use when this returns.
     func adopt(_ secret: ClusterSecret) async throws
@@ -142,10 +143,12 @@ public struct KeyRotation: Sendable {
         // A server may have joined meanwhile.
         let late = self.ports.keyServers.filter { new in !servers.contains { $0.id == new.id } }
         let all = own + reports + late.map { KeyReport($0, .answered(PeerKeyAnswer())) }
+        let links: [KeyStatus.Wait] = self.ports.datacenters?.keyWaits ?? []
         return self.memory.values.withLock { memory in
             memory.follow(secret)
             let progress = KeyProgress(
-                secret, reports: all, agents: agents, certified: memory.certified, without: memory.without)
+                secret, reports: all, agents: agents, certified: memory.certified, without: memory.without, links: links
+            )
             memory.certified = progress.certified
             return progress
         }

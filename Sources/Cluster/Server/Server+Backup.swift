@@ -142,6 +142,7 @@ extension Server {
         stateOf make: () async throws(ClusterError) -> (state: Registry, indexFloor: UInt64)
     ) async throws(ClusterError) {
         var restored = try await self.encode(try await make())
+        if restored.hasLinks { try await DocumentStore(self).prepareServers(for: Registry.linksLevel) }
         if restored.indexFloor > 0 { try await DocumentStore(self).prepareServers(for: Registry.copiesLevel) }
         _ = try await self.view(.consistent, timeout: .seconds(10))
         try await self.demandRoom(toRestore: restored.pieces.reduce(0) { $0 + $1.count })
@@ -158,6 +159,7 @@ extension Server {
         var hash: [UInt8]
         var indexFloor: UInt64
         var origin: BackupOrigin?
+        var hasLinks: Bool
     }
 
     private func encode(_ made: (state: Registry, indexFloor: UInt64)) async throws(ClusterError) -> EncodedState {
@@ -165,7 +167,7 @@ extension Server {
             let state: Registry = made.state.withImportRecord
             var encoded = EncodedState(
                 hash: state.hashes.restorable, indexFloor: made.indexFloor,
-                origin: BackupOrigin(made.state, cluster: self.clusterID))
+                origin: BackupOrigin(made.state, cluster: self.clusterID), hasLinks: state.hasLinksDocument)
             state.encodeRows(.restorable, pieceBytes: Self.restorePieceBytes) { bytes in
                 for start in stride(from: 0, to: bytes.count, by: 2 * Self.restorePieceBytes) {
                     encoded.pieces.append(Array(bytes[start...].prefix(2 * Self.restorePieceBytes)))

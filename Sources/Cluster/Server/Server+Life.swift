@@ -120,7 +120,7 @@ extension Server {
     /// answers `noLeader` until it has found them. Call this once, and call `stop` after a failure, too.
     public func start(with services: any ServerServices, group: any EventLoopGroup) async throws(StartError) {
         guard let log = self.life.withLock({ $0.log }) else { return }
-        self.life.withLock { $0.callers = services.callers }
+        self.life.withLock { ($0.callers, $0.datacenters) = (services.callers, services.links?.datacenters) }
         self.identities.use { await self.findOriginal($0) }
         let formerAddress: String? = log.recovery.restored.newestConfiguration?.member(self.nodeID)?.address
         var jobs: [any ServerJob] = [CopyWatcher(server: self, formerAddress: formerAddress)]
@@ -140,7 +140,7 @@ extension Server {
             let listener = try await PeerListener.start(
                 address: self.settings.bindAddress, port: self.settings.serverPort, security: self.security,
                 local: Self.localPeer(self.settings, self.generations, self.identities),
-                handler: ServerPeerHandler(server: self, services: services),
+                handler: ServerPeerHandler(server: self, services: services), links: services.links?.door,
                 group: self.settings.clusterLoops ?? group, clientGroup: group,
                 settings: self.settings.transport, logger: self.logger)
             self.life.withLock { $0.listener = listener }
@@ -299,6 +299,7 @@ extension Server {
             let before = life
             life.listener = nil
             life.callers = nil
+            life.datacenters = nil
             life.tasks = []
             life.threads = nil
             life.bootstrapper = nil

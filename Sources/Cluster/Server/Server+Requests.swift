@@ -241,6 +241,7 @@ extension Server {
         ack.trustStep = self.presentAuthority.withLock { $0.secret.finalNumber > 1 ? $0.trustStep : 0 }
         ack.servers = self.currentConfiguration.voters.map(\.address).sorted()
         ack.shutOut = self.shutOutServers
+        ack.datacenters = self.otherDatacenters
         var response = response
         response.ack = ack
         return response

@@ -76,6 +76,7 @@ public final class Server: Sendable {
         var listener: PeerListener?
         /// Set from the start to the stop.
         var callers: (any CallerDirectory)?
+        var datacenters: (any DatacenterAPI)?
         var threads: Threads?
         var tasks: [Task<Void, Never>] = []
         var isStopping = false

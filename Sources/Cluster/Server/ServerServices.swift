@@ -3,6 +3,7 @@ import Certificates
 import ClusterAPI
 import NIOCore
 import Protocol
+import Transport
 
 /// The parts of a node that stand above its server and answer other nodes. They need the server, so they come in when it starts.
 public protocol ServerServices: Sendable {
@@ -10,6 +11,8 @@ public protocol ServerServices: Sendable {
     var callers: any CallerDirectory { get }
     /// Gets a line for each join with a token. Nil without an audit file.
     var audit: AuditTrail? { get }
+    /// The links to other datacenters, and the part that answers them.
+    var links: (datacenters: any DatacenterAPI, door: any LinkHandler)? { get }
 
     /// Answers a request that a node forwards whole.
     func answer(_ request: PeerHTTPRequest, from node: String) async -> PeerHTTPResponse

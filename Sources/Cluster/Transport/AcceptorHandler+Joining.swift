@@ -1,11 +1,12 @@
 import Certificates
 import NIOCore
 import Protocol
+import Sockets
 import Units
 
 // The requests of a node that has no certificate yet.
 extension AcceptorHandler {
-    private static let joinRequestsMax: Int = 4
+    static let joinRequestsMax: Int = 4
 
     func asked(_ frame: PeerFrame, _ context: ChannelHandlerContext) {
         guard case .request(let request) = frame.kind, case .signCertificate(let signing) = request.kind,
@@ -31,6 +32,12 @@ extension AcceptorHandler {
             }
             return response
         }
+    }
+
+    static func text(_ error: any Error) -> String {
+        guard SocketFailure.isDistrust(error) else { return SocketFailure.text(error) }
+        return "the other side does not trust this cluster's certificate: it belongs to another cluster and needs a "
+            + "new join token, or it has missed a new key of this cluster, or its clock is wrong"
     }
 
     private func putOff(_ reason: String) {

@@ -19,6 +19,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         let security: TransportSecurity
         let local: LocalPeer
         let handler: any PeerHandler
+        let links: (any LinkHandler)?
         let settings: TransportSettings
         let logger: Logger
         let registry: AcceptedConnections
@@ -34,6 +35,9 @@ final class AcceptorHandler: ChannelInboundHandler {
         case ready(RemotePeer)
         /// A new agent without a certificate, which may only request one.
         case joining
+        case linkGreeting(VerifiedChain)
+        /// A server of another cluster. It stays among the listener's strangers.
+        case link(LinkPeer, isVisit: Bool)
         case closed
     }
 
@@ -45,7 +49,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     private var phase = Phase.securing
     private var reader: FrameReader
     private var raftBurst: [Raft.Message] = []
-    private var replies: Replies?
+    private(set) var replies: Replies?
     private(set) var context: ChannelHandlerContext?
     private let timer: ConnectionTimer = ConnectionTimer()
     private var acceptedUntil: NIODeadline = .distantPast
@@ -142,12 +146,6 @@ final class AcceptorHandler: ChannelInboundHandler {
         context.close(promise: nil)
     }
 
-    private static func text(_ error: any Error) -> String {
-        guard SocketFailure.isDistrust(error) else { return SocketFailure.text(error) }
-        return "the other side does not trust this cluster's certificate: it belongs to another cluster and needs a "
-            + "new join token, or it has missed a new key of this cluster, or its clock is wrong"
-    }
-
     private var isClosed: Bool {
         if case .closed = self.phase { return true }
         return false
@@ -195,6 +193,11 @@ final class AcceptorHandler: ChannelInboundHandler {
             }
             self.logger[metadataKey: "peer"] = "\(identity)"
             self.phase = .greeting(identity)
+        case ApplicationProtocol.link:
+            guard let chain = self.verified.foreignChain else {
+                return self.turnAway("the certificate of another cluster's server is required", context)
+            }
+            self.phase = .linkGreeting(chain)
         default:
             self.turnAway("the two sides have no common protocol", context)
         }
@@ -205,11 +208,15 @@ final class AcceptorHandler: ChannelInboundHandler {
         case (.closed, _): break
         case (.securing, _): self.turnAway("data arrived before the end of the TLS handshake", context)
         case (.greeting(let identity), .message(let message)): self.greeted(message, identity, context)
-        case (.greeting, .keepAlive): self.turnAway("the first frame must be a greeting", context)
+        case (.linkGreeting(let chain), .message(let message)): self.greeted(message, byLink: chain, context)
+        case (.link(let peer, let isVisit), .message(let message)):
+            self.received(message, fromLink: peer, isVisit: isVisit, context)
+        case (.greeting, .keepAlive), (.linkGreeting, .keepAlive):
+            self.turnAway("the first frame must be a greeting", context)
         case (.comparing, _): self.turnAway("data arrived before the end of the greeting", context)
         case (.joining, .message(let message)): self.asked(message, context)
         case (.joining, .keepAlive): break
-        case (.ready, .keepAlive): self.echoKeepAlive(context)
+        case (.ready, .keepAlive), (.link, .keepAlive): self.echoKeepAlive(context)
         case (.ready(let peer), .message(let message)):
             if self.keepsGeneration(peer.identity, context) { self.received(message, from: peer, context) }
         }
@@ -230,6 +237,17 @@ final class AcceptorHandler: ChannelInboundHandler {
         }
         self.phase = .comparing
         self.acceptUnlessCopy(hello, identity, context)
+    }
+
+    private func greeted(_ frame: PeerFrame, byLink chain: VerifiedChain, _ context: ChannelHandlerContext) {
+        guard frame.hello.version == Greeting.version else { return self.turnAway("unknown greeting", context) }
+        let isVisit: Bool = frame.hello.role == LinkTrust.visitor
+        if self.refuses(link: chain, isVisit: isVisit, context) { return }
+        self.phase = .link(LinkPeer(chain), isVisit: isVisit)
+        self.write(hello: Greeting.hello(toLink: self.surroundings.local), context)
+        if isVisit { return self.closeAfter(self.surroundings.settings.joinTimeout, "joining took too long") }
+        self.reader.limit = self.surroundings.settings.frameBytes.rawValue
+        self.watch(context)
     }
 
     func accept(_ hello: PeerHello, _ identity: NodeIdentity, _ context: ChannelHandlerContext) {
@@ -288,6 +306,10 @@ final class AcceptorHandler: ChannelInboundHandler {
 
     /// Closes the connection if the peer is no longer accepted. It looks at most once in an interval.
     private func isAccepted(_ context: ChannelHandlerContext) -> Bool {
+        if case .link(_, isVisit: false) = self.phase, let chain = self.verified.foreignChain {
+            if self.surroundings.security.hasChangedAuthority(since: self.verified) { self.askToReconnect(context) }
+            return !self.refuses(link: chain, context)
+        }
         guard case .ready(let peer) = self.phase, NIODeadline.now() >= self.acceptedUntil else { return !self.isClosed }
         self.acceptedUntil = self.liveness.nextCheck()
         if let refusal = self.ownRefusal ?? self.surroundings.security.complaint(about: self.verified, peer) {
@@ -382,7 +404,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.drainReplies()
     }
 
-    private func admit(_ call: UInt64, _ context: ChannelHandlerContext) -> Bool {
+    func admit(_ call: UInt64, _ context: ChannelHandlerContext) -> Bool {
         guard let replies = self.replies else { return false }
         switch replies.begin(call) {
         case .admitted: return true

@@ -146,17 +146,20 @@ final class InitiatorHandler: ChannelInboundHandler {
     // MARK: Greeting
 
     private func secured(_ negotiated: String?, _ context: ChannelHandlerContext) {
-        guard negotiated == ApplicationProtocol.peer else {
+        let link: LinkTrust? = self.connection.surroundings.link
+        guard negotiated == (link == nil ? ApplicationProtocol.peer : ApplicationProtocol.link) else {
             self.fail("the two sides have no common protocol", context)
             return
         }
-        guard let identity = self.verified.identity else {
+        guard let identity = link == nil ? self.verified.identity : self.verified.foreignChain?.identity else {
             self.fail("the other side has no certificate of this cluster", context)
             return
         }
         self.phase = .greeting(identity)
         let surroundings = self.connection.surroundings
-        let hello = Greeting.hello(surroundings.security.identity, surroundings.local)
+        let hello: PeerHello =
+            link.map { Greeting.hello(toLink: surroundings.local, isVisit: $0.isVisit) }
+            ?? Greeting.hello(surroundings.security.identity, surroundings.local)
         guard let bytes = hello.encoded() else { return }
         var buffer = context.channel.allocator.buffer(capacity: bytes.count + FrameWriter.overhead)
         FrameWriter.write(.hello, call: 0, payload: bytes, into: &buffer)
@@ -165,6 +168,7 @@ final class InitiatorHandler: ChannelInboundHandler {
 
     private func greeted(_ hello: PeerHello, _ identity: NodeIdentity, _ context: ChannelHandlerContext) {
         let surroundings = self.connection.surroundings
+        if surroundings.link != nil { return self.accept(hello, identity, context) }
         let own = surroundings.security.identity
         let address = self.connection.address
         self.claim = surroundings.local.generations.hear(hello, from: identity, surroundings.security)
@@ -187,6 +191,21 @@ final class InitiatorHandler: ChannelInboundHandler {
             return self.fail("another process is connected as \(identity)", context)
         }
         surroundings.local.identities?.noteAccepted()
+        self.accept(hello, identity, context)
+    }
+
+    /// Why a connected peer is no longer accepted.
+    private func complaint(about peer: RemotePeer) -> NodeRefusal? {
+        let surroundings: PeerConnection.Surroundings = self.connection.surroundings
+        if let link = surroundings.link, let chain = self.verified.foreignChain {
+            return surroundings.security.expiry(of: chain)
+                ?? link.refusal(LinkPeer(chain)).map { NodeRefusal(.other, $0) }
+        }
+        return surroundings.security.complaint(about: self.verified, peer)
+            ?? self.generationComplaint(about: peer.identity) ?? surroundings.local.identities?.refusal
+    }
+
+    private func accept(_ hello: PeerHello, _ identity: NodeIdentity, _ context: ChannelHandlerContext) {
         let peer = Greeting.remote(hello, identity, connection: ConnectionNumbers.next())
         self.timer.cancel()
         self.reader.limit = self.settings.frameBytes.rawValue
@@ -265,10 +284,7 @@ final class InitiatorHandler: ChannelInboundHandler {
                 self.fail("no data arrived for \(self.settings.idleTimeout)", context)
                 return
             }
-            if let refusal = self.connection.surroundings.security.complaint(about: self.verified, peer)
-                ?? self.generationComplaint(about: peer.identity)
-                ?? self.connection.surroundings.local.identities?.refusal
-            {
+            if let refusal = self.complaint(about: peer) {
                 self.fail(refusal.text, refusal.code.reversed, context)
                 return
             }

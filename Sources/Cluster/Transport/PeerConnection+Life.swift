@@ -65,9 +65,10 @@ extension PeerConnection {
 
     private func prepare(_ channel: any Channel, _ attempt: UInt64) -> EventLoopFuture<Void> {
         channel.eventLoop.makeCompletedFuture {
-            let (contexts, peer, verification) = self.surroundings.security.handshake()
+            let (contexts, peer, verification) = self.surroundings.security.handshake(link: self.surroundings.link)
             let tls = try NIOSSLClientHandler(
-                context: contexts.client, serverHostname: self.surroundings.serverName,
+                context: self.surroundings.link == nil ? contexts.client : contexts.link ?? contexts.client,
+                serverHostname: self.surroundings.serverName,
                 customVerificationCallback: verification)
             try channel.pipeline.syncOperations.addHandlers(
                 tls, InitiatorHandler(self, attempt: attempt, verified: peer))

@@ -21,6 +21,8 @@ public final class PeerConnection: Sendable {
         let logger: Logger
         var events: @Sendable (PeerEvent) -> Void
         var serverName: String?
+        /// Nil for the servers of the own cluster.
+        var link: LinkTrust?
         /// Outlives the connections, so that a reopened connection does not repeat log lines.
         let logThrottle = LogThrottle()
     }

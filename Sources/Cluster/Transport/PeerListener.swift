@@ -27,6 +27,7 @@ public final class PeerListener: Sendable {
     /// - Parameter clientGroup: for the connections of clients' calls. Nil for `group`.
     public static func start(
         address: String, port: Int, security: TransportSecurity, local: LocalPeer, handler: any PeerHandler,
+        links: (any LinkHandler)? = nil,
         group: any EventLoopGroup, clientGroup: (any EventLoopGroup)? = nil,
         settings: TransportSettings = TransportSettings(), logger: Logger
     ) async throws(TransportError) -> PeerListener {
@@ -34,7 +35,8 @@ public final class PeerListener: Sendable {
         let accepted = AcceptedConnections(
             limit: settings.listenerConnectionsMax, strangersMax: settings.listenerStrangersMax)
         let surroundings = AcceptorHandler.Surroundings(
-            security: security, local: local, handler: handler, settings: settings, logger: logger, registry: accepted,
+            security: security, local: local, handler: handler, links: links, settings: settings, logger: logger,
+            registry: accepted,
             replyBudget: ReplyQueue.Budget(limit: settings.replyQueueBytes.rawValue))
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
@@ -68,7 +70,8 @@ public final class PeerListener: Sendable {
             if surroundings.registry.isShutDown.load(ordering: .sequentiallyConsistent) {
                 throw TransportError.shutDown
             }
-            let (contexts, peer, verification) = surroundings.security.handshake()
+            let (contexts, peer, verification) = surroundings.security.handshake(
+                acceptsLinks: surroundings.links != nil)
             let tls = NIOSSLServerHandler(context: contexts.server, customVerificationCallback: verification)
             let acceptor = AcceptorHandler(surroundings, verified: peer, number: number)
             if let clientGroup {

@@ -40,6 +40,19 @@ public final class PeerPool: Sendable {
             security: security, local: local, settings: settings, logger: logger, events: events)
     }
 
+    private init(_ surroundings: PeerConnection.Surroundings, on group: any EventLoopGroup) {
+        (self.surroundings, self.group, self.clientGroup) = (surroundings, group, group)
+    }
+
+    /// A pool for the servers of another cluster. Both ends serve it on the event loops of clients.
+    public func linking(_ trust: LinkTrust) -> PeerPool {
+        let own: PeerConnection.Surroundings = self.surroundings
+        let surroundings = PeerConnection.Surroundings(
+            security: own.security, local: LocalPeer(featureLevel: own.local.featureLevel), settings: own.settings,
+            logger: own.logger, events: { _ in }, serverName: LoopTransfer.serverName, link: trust)
+        return PeerPool(surroundings, on: self.clientGroup)
+    }
+
     /// The connection to `address` (`host:port`). It is opened if necessary and kept open until `close`.
     public func connection(to address: String) throws(TransportError) -> PeerConnection {
         if let known = self.state.withLockedValue({ $0.byText[address] }) { return known }

@@ -10,6 +10,8 @@ enum ApplicationProtocol {
     static let peer = "serai-peer-1"
     /// The connecting side may have no certificate. It can only request one.
     static let join = "serai-join"
+    /// Both sides are servers, of two clusters.
+    static let link: String = "serai-link-1"
 }
 
 /// This node's certificate and the rules for checking others, as TLS contexts. Listener and pool share one instance for
@@ -21,9 +23,14 @@ public final class TransportSecurity: Sendable {
         let verifier: CertificateVerifier
         let server: NIOSSLContext
         let client: NIOSSLContext
+        /// Nil on a client agent.
+        let link: NIOSSLContext?
 
-        init(credentials: NodeCredentials, verifier: CertificateVerifier, server: NIOSSLContext, client: NIOSSLContext)
-        {
+        init(
+            credentials: NodeCredentials, verifier: CertificateVerifier, server: NIOSSLContext, client: NIOSSLContext,
+            link: NIOSSLContext?
+        ) {
+            self.link = link
             (self.credentials, self.verifier, self.server, self.client) = (credentials, verifier, server, client)
         }
     }
@@ -103,9 +110,7 @@ public final class TransportSecurity: Sendable {
     /// stay valid forever.
     func complaint(about peer: VerifiedPeer, _ remote: RemotePeer) -> NodeRefusal? {
         let chain: VerifiedChain? = peer.chain
-        if let until = chain?.acceptedUntil, until < self.now() {
-            return NodeRefusal(.dates, "the certificate of \(remote.identity) has expired")
-        }
+        if let refusal = chain.flatMap(self.expiry) { return refusal }
         if let authority = chain?.authority, !self.contexts.credentials.authorities.contains(authority) {
             return NodeRefusal(
                 .oldKey,
@@ -114,6 +119,10 @@ public final class TransportSecurity: Sendable {
             )
         }
         return self.refusal(of: remote.identity, level: remote.featureLevel) ?? self.complaint(aboutKeyOf: peer)
+    }
+
+    func expiry(of chain: VerifiedChain) -> NodeRefusal? {
+        chain.acceptedUntil < self.now() ? NodeRefusal(.dates, "the certificate of \(chain.identity) has expired") : nil
     }
 
     func complaint(aboutKeyOf peer: VerifiedPeer) -> NodeRefusal? {
@@ -127,10 +136,22 @@ public final class TransportSecurity: Sendable {
     }
 
     /// Begins a handshake. The callback stores in `peer` what the peer's certificates prove.
-    func handshake() -> (contexts: Contexts, peer: VerifiedPeer, verification: NIOSSLCustomVerificationCallback) {
+    /// - Parameters:
+    ///   - acceptsLinks: true lets the servers of any other cluster pass, too. They get no `identity`.
+    ///   - link: accepts only the servers of another cluster.
+    func handshake(
+        acceptsLinks: Bool = false, link: LinkTrust? = nil
+    ) -> (contexts: Contexts, peer: VerifiedPeer, verification: NIOSSLCustomVerificationCallback) {
         let (contexts, now) = (self.contexts, self.now)
         let peer = VerifiedPeer(ownKey: contexts.credentials.keyNumber)
-        return (contexts, peer, { $1.succeed(peer.verify($0, with: contexts.verifier, now: now())) })
+        let verification: NIOSSLCustomVerificationCallback = { shown, result in
+            let cluster: String = contexts.verifier.clusterID
+            let isOwn: Bool = link == nil && peer.verify(shown, with: contexts.verifier, now: now()) != .failed
+            let passes: Bool =
+                isOwn || (acceptsLinks || link != nil) && peer.verify(shown, foreignTo: cluster, link, now: now())
+            result.succeed(passes ? .certificateVerified : .failed)
+        }
+        return (contexts, peer, verification)
     }
 
     // MARK: A new key of the cluster
@@ -185,16 +206,21 @@ public final class TransportSecurity: Sendable {
             // connection without a verified certificate before it reads any data, unless the client uses the bootstrap
             // protocol.
             server.certificateVerification = .optionalVerification
-            server.applicationProtocols = [ApplicationProtocol.peer, ApplicationProtocol.join]
+            server.applicationProtocols = [
+                ApplicationProtocol.peer, ApplicationProtocol.join, ApplicationProtocol.link,
+            ]
             var client = TLSConfiguration.makeClientConfiguration()
             client.certificateChain = [.certificate(leaf), .certificate(authority)]
             client.privateKey = .privateKey(key)
             client.trustRoots = .certificates([authority])
             client.certificateVerification = .noHostnameVerification
             client.applicationProtocols = [ApplicationProtocol.peer]
+            var link: TLSConfiguration = client
+            link.applicationProtocols = [ApplicationProtocol.link]
             return Contexts(
                 credentials: credentials, verifier: try credentials.verifier(),
-                server: try Self.context(server), client: try Self.context(client))
+                server: try Self.context(server), client: try Self.context(client),
+                link: credentials.identity.role == .server ? try Self.context(link) : nil)
         } catch {
             throw .tls("\(error)")
         }
@@ -227,6 +253,7 @@ final class VerifiedPeer: Sendable {
         /// The peer showed no certificate, or the handshake has not reached that point.
         case unknown
         case verified(VerifiedChain)
+        case foreign(VerifiedChain)
         case failed(NodeRefusal, TransportSecurity.NewerAuthority?)
     }
 
@@ -257,6 +284,28 @@ final class VerifiedPeer: Sendable {
             self.outcome.withLockedValue { $0 = .failed(refusal, newer) }
             return .failed
         }
+    }
+
+    /// Without `trust`, a failure keeps the reason for which the cluster's own CAs were of no use.
+    func verify(_ shown: [NIOSSLCertificate], foreignTo cluster: String, _ trust: LinkTrust?, now: UnixSeconds) -> Bool
+    {
+        let reason: String?
+        do {
+            let chain: VerifiedChain = try CertificateVerifier.check(
+                foreign: shown.map { try $0.toDERBytes() }, now: now)
+            reason =
+                chain.identity.clusterID == cluster ? "it belongs to this cluster" : trust?.refusal(LinkPeer(chain))
+            if reason == nil { self.outcome.withLockedValue { $0 = .foreign(chain) } }
+        } catch {
+            reason = "\(error)"
+        }
+        if let reason, trust != nil { self.outcome.withLockedValue { $0 = .failed(NodeRefusal(.other, reason), nil) } }
+        return reason == nil
+    }
+
+    var foreignChain: VerifiedChain? {
+        guard case .foreign(let chain) = self.outcome.withLockedValue({ $0 }) else { return nil }
+        return chain
     }
 
     var chain: VerifiedChain? {

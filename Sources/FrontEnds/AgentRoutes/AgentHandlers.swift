@@ -134,10 +134,9 @@ struct AgentHandlers {
             throw APIError(500, "Network segments are not supported in this version of Consul")
         }
         // Among datacenters, a member's name is that of its node with a suffix.
-        let suffix = wide ? ".\(api.cluster.identity.datacenter)" : ""
-        let members = await self.agent.members(wide: wide).filter {
-            request.caller.permits(
-                .read(.node, wide && $0.name.hasSuffix(suffix) ? String($0.name.dropLast(suffix.count)) : $0.name))
+        let members = await self.agent.members(wide: wide).filter { member in
+            let suffix: String.Index? = wide ? member.name.lastIndex(of: ".") : nil
+            return request.caller.permits(.read(.node, suffix.map { String(member.name[..<$0]) } ?? member.name))
         }
         var response: APIResponse = .json(request, capacity: members.count * 400) { writer in
             writer.array(members.filtered(by: filter)) { MemberRow.write($1, to: &$0) }

@@ -29,6 +29,8 @@ public final class HTTPAPI: Sendable {
     /// Nil without an audit file.
     let audit: AuditTrail?
     let relay: (any Relay)?
+    /// Nil on a client agent.
+    public let datacenters: (any DatacenterAPI)?
     /// The record of the rights that are used here, which belongs to `callers`.
     public let uses: AccessUses?
     public let logger: Logger
@@ -57,6 +59,7 @@ public final class HTTPAPI: Sendable {
     public init(
         cluster: any NodeAPI, routes: RouteTable, settings: HTTPAPISettings = HTTPAPISettings(),
         callers: any CallerDirectory = NoAccessControl(), audit: AuditTrail? = nil, relay: (any Relay)? = nil,
+        datacenters: (any DatacenterAPI)? = nil,
         accounts: Accounts = Accounts(), logger: Logger, surroundings: ClusterSurroundings = .process
     ) {
         self.cluster = cluster
@@ -67,6 +70,7 @@ public final class HTTPAPI: Sendable {
         self.watches = CallerWatches(callers)
         self.audit = audit
         self.relay = relay
+        self.datacenters = datacenters
         self.uses = callers.uses
         self.logger = logger
         self.surroundings = surroundings

@@ -94,6 +94,8 @@ struct ForwardingAgent: Sendable {
     var timeLimit: Nanoseconds?
     /// True when the request came over an agent's authenticated connection.
     var isAgent = false
+    /// True when a server of another datacenter takes the place of the agent.
+    var isLink: Bool = false
     /// True when the node asks for itself, and not for a client.
     var isOwnCall: Bool = false
     /// True when the agent writes the request's line in an audit file.

@@ -11,7 +11,7 @@ enum CoordinateHandlers {
         if !api.settings.hasCoordinates { throw APIError(401, "Coordinate support disabled") }
     }
 
-    /// Returns only servers, because only they are part of Consul's WAN. There is only one datacenter.
+    /// Returns only servers, because only they are part of Consul's WAN. Other datacenters have no coordinates here.
     static func datacenters(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         try self.checkEnabled(api)
         let registry = try await api.view(.stale).registry

@@ -20,6 +20,6 @@ public enum QueryRoutes {
         Route(.get, "/v1/coordinate/node/*", CoordinateHandlers.node, of: .node, needs: .named(.read, .node)),
         Route(
             .put, "/v1/coordinate/update", CoordinateHandlers.update, of: .node, needs: .byContent, audit: .routine,
-            retry: .numbered, traits: .refusesIdempotencyKey),
+            retry: .numbered, traits: [.refusesIdempotencyKey, .datacenterInBody]),
     ]
 }

@@ -1,6 +1,7 @@
 import APIAnswers
 import APIClient
 import Logging
+import MeshPolicy
 import NIOCore
 import Synchronization
 import Units
@@ -241,7 +242,9 @@ private actor ProxyRun {
 
     private func serve(_ upstream: ProxyDefinition.Upstream) async {
         let path = UpstreamPath()
-        let follower = UpstreamFollower(upstream, path, api: self.api, logger: self.logger)
+        let follower = UpstreamFollower(upstream, path, api: self.api, logger: self.logger) { [state] in
+            state.credentials?.identity.datacenter
+        }
         let listener = UpstreamListener(state: self.state, upstream: upstream, path: path)
         let mayOpen: @Sendable () -> Bool = { [state] in path.isKnown && state.outbound.hasRules }
         await withTaskGroup(of: Void.self) { group in

@@ -15,6 +15,8 @@ actor UpstreamFollower {
     private let path: UpstreamPath
     private let api: any AgentAPI
     private let logger: Logger
+    /// Nil until the proxy has its certificate.
+    private let ownDatacenter: @Sendable () -> String?
     /// In the order in which they are used. They replace those of `path` as soon as their instances are known.
     private var wanted: [UpstreamTarget] = []
     private var followed: [UpstreamTarget: Followed] = [:]
@@ -25,7 +27,11 @@ actor UpstreamFollower {
     private var hasSaidWhatNeedsEnvoy = false
     private var hasExternalTarget: Bool = false
 
-    init(_ upstream: ProxyDefinition.Upstream, _ path: UpstreamPath, api: any AgentAPI, logger: Logger) {
+    init(
+        _ upstream: ProxyDefinition.Upstream, _ path: UpstreamPath, api: any AgentAPI, logger: Logger,
+        ownDatacenter: @escaping @Sendable () -> String?
+    ) {
+        self.ownDatacenter = ownDatacenter
         self.upstream = upstream
         self.path = path
         self.api = api
@@ -142,7 +148,17 @@ actor UpstreamFollower {
         if !target.filter.isEmpty {
             query.append(("filter", #"(\#(target.filter)) or Service.Kind == "terminating-gateway""#))
         }
-        if !target.datacenter.isEmpty { query.append(("dc", target.datacenter)) }
+        if !target.datacenter.isEmpty {
+            while self.ownDatacenter() == nil { do { try await Task.sleep(for: .milliseconds(100)) } catch { return } }
+            // Its instances have another CA, and their addresses may be those of machines here.
+            guard target.datacenter == self.ownDatacenter() else {
+                self.logger.warning(
+                    "the mesh does not reach other datacenters",
+                    metadata: ["service": "\(target.service)", "remote": "\(target.datacenter)"])
+                instances.update([])
+                return await self.settle()
+            }
+        }
         let path = "/v1/health/connect/\(PercentEncoding.of(target.service))"
         let logger = self.logger
         await BlockingQuery(api: self.api, path: path, query: query).run([AgentInstance].self) { found in

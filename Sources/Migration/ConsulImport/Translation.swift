@@ -156,7 +156,7 @@ public struct Translation: Sendable {
                 let isSame: Bool = sealed?.opened(self.secrets).document == query.document
                 self.add(try ((isSame ? sealed : nil) ?? query.sealed(self.secrets)).document, from: record)
                 if !record[field: "Service"][field: "Failover"].isEmpty {
-                    self.report.remarks.add("Queries whose failover has no effect: there is one datacenter", name)
+                    self.report.remarks.add("Queries whose failover has no effect: queries stay local", name)
                 }
             } catch {
                 self.report.leftOut.add("Queries: \((error as? JSONError)?.text ?? "\(error)")", name)

@@ -3,6 +3,7 @@ import AgentConfig
 import AllRoutes
 import Audit
 import ClusterAPI
+import Federation
 import HTTPAPI
 import LocalAgent
 import OperatorRoutes
@@ -48,7 +49,7 @@ struct NodeAssembly: Sendable {
             migration: succession.migration)
         let http: HTTPAPI = HTTPAPI(
             cluster: role.cluster, routes: routes, settings: settings, callers: callers, audit: audit,
-            relay: succession.relay, accounts: node.accounts, logger: node.logger)
+            relay: succession.relay, datacenters: server?.links, accounts: node.accounts, logger: node.logger)
         await proxies.xds.executeQueries { await http.respond(to: $0) }
         let names: DNSListeners = try DNSListeners(node, local: local, access: access, audit: audit)
         let parts: [(any NodePart)?] = [
@@ -58,6 +59,7 @@ struct NodeAssembly: Sendable {
             succession,
             LocalPart(node, agent: local, store: store),
             server.map { PeerPort(node, $0, callers: callers, audit: audit, http: http, names: names.forAgents) },
+            server.map { DatacenterPart($0.links) },
             certificates,
             listeners,
             names,

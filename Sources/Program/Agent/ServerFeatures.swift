@@ -1,6 +1,8 @@
 import AccessPolicy
 import AgentConfig
 import Backups
+import ClusterAPI
+import Federation
 import IdentityProviders
 import OperatorRoutes
 import Server
@@ -13,9 +15,11 @@ struct ServerFeatures: Sendable {
     let debug: any DebugAPI
     let entries: BootstrapEntries
     let identities: any IdentityProviders
+    let links: DatacenterLinks
 
     init(_ server: Server, _ node: NodeContext) {
         self.server = server
+        self.links = DatacenterLinks(server, access: AccessMode(node.configuration.access), logger: node.logger)
         self.backups = ServerBackups.scheduler(server, node.configuration, node.logger)
         self.snapshots = ServerSnapshots(
             server: server, scheduler: self.backups,

@@ -69,6 +69,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
         // Wrong flags must end the command before it registers something.
         let kind = try self.gateway.kind()
         let addresses = try self.gateway.addresses()
+        try await self.api.demandOwnDatacenter()
         let agent = EnvoyAgent(client: try self.api.client())
         let about = try await agent.about()
         var settings = try self.settingsOfFlags(about, agent)

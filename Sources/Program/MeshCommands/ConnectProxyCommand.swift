@@ -47,6 +47,7 @@ struct ConnectProxy: AsyncParsableCommand {
     var logLevel: String = "info"
 
     func run() async throws {
+        try await self.api.demandOwnDatacenter()
         var agent = try self.api.client()
         // The proxy waits for its agent, and each entry of its log is one line.
         agent.adviceWithoutAgent = ""

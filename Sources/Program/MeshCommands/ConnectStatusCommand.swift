@@ -10,6 +10,7 @@ struct ConnectStatus: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
     func run() async throws {
+        try await self.api.demandOwnDatacenter()
         let client = try self.api.client()
         let answer = try await client.demand(
             .GET, "/v1/agent/connect/proxies", query: Listing.query(self.api, [("refused", nil)]),

@@ -84,6 +84,7 @@ extension Registry {
         restored.assertIndexSizes()
         restored.limitIndexes(to: context.index)
         self.keepLastingDocuments(in: &restored)
+        self.keepLinks(in: &restored)
         self.adopt(restored, context.index)
         invariant(
             self.hashes.restorable == restored.hashes.restorable,

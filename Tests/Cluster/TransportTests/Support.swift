@@ -208,7 +208,7 @@ struct TestServer: Sendable {
         keyRefusal: @escaping @Sendable (NodeIdentity, KeyHash) -> String? = { _, _ in nil },
         keysVersion: @escaping @Sendable () -> UInt128? = { nil },
         clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }, identities: IdentityGuard? = nil,
-        logger: Logger = silent
+        links: (any LinkHandler)? = nil, logger: Logger = silent
     ) async throws {
         self.cluster = cluster
         self.security = try TransportSecurity(
@@ -219,7 +219,7 @@ struct TestServer: Sendable {
         self.listener = try await PeerListener.start(
             address: "127.0.0.1", port: 0, security: self.security,
             local: LocalPeer(featureLevel: 3, rpcAddress: "127.0.0.1:8300", datacenter: "dc1", identities: identities),
-            handler: handler,
+            handler: handler, links: links,
             group: group, clientGroup: clientLoop, settings: settings, logger: logger)
     }
 

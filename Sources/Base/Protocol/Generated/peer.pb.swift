@@ -1125,6 +1125,9 @@ public nonisolated struct PeerAck: Sendable {
   /// to a lease: the cluster has orders to remove instances of the node
   public var removalsWait: Bool = false
 
+  /// to a lease: the linked datacenters, the nearest first
+  public var datacenters: [String] = []
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -4060,7 +4063,7 @@ nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Ack"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{3}shut_out\0\u{3}has_failed\0\u{3}removals_wait\0\u{4}\"trust_step\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{3}shut_out\0\u{3}has_failed\0\u{3}removals_wait\0\u{1}datacenters\0\u{4}!trust_step\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4079,6 +4082,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
       case 9: try { try decoder.decodeRepeatedFixed64Field(value: &self.shutOut) }()
       case 10: try { try decoder.decodeSingularBoolField(value: &self.hasFailed_p) }()
       case 11: try { try decoder.decodeSingularBoolField(value: &self.removalsWait) }()
+      case 12: try { try decoder.decodeRepeatedStringField(value: &self.datacenters) }()
       case 45: try { try decoder.decodeSingularUInt64Field(value: &self.trustStep) }()
       default: break
       }
@@ -4123,6 +4127,9 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if self.removalsWait != false {
       try visitor.visitSingularBoolField(value: self.removalsWait, fieldNumber: 11)
     }
+    if !self.datacenters.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.datacenters, fieldNumber: 12)
+    }
     if self.trustStep != 0 {
       try visitor.visitSingularUInt64Field(value: self.trustStep, fieldNumber: 45)
     }
@@ -4142,6 +4149,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if lhs.shutOut != rhs.shutOut {return false}
     if lhs.hasFailed_p != rhs.hasFailed_p {return false}
     if lhs.removalsWait != rhs.removalsWait {return false}
+    if lhs.datacenters != rhs.datacenters {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -23,4 +23,10 @@ public enum NodePath {
     // `NodeReport`
     public static let accessUses: StaticString = "/v1/internal/acl/uses"
     public static let traffic: StaticString = "/v1/internal/traffic"
+
+    /// No other datacenter may use these.
+    public static let all: [StaticString] = [
+        Self.caller, Self.accessIndex, Self.outdatedTokens, Self.meshRoots, Self.meshSigning, Self.gatewayCertificate,
+        Self.events, Self.removals, Self.doctor, Self.accessUses, Self.traffic,
+    ]
 }

@@ -11,7 +11,7 @@ extension PeerHeader {
 
 extension PeerHTTPRequest {
     /// - Parameter token: "" for none.
-    init(_ method: String, _ target: String, token: String = "", body: [UInt8] = []) {
+    public init(_ method: String, _ target: String, token: String = "", body: [UInt8] = []) {
         self.init()
         self.method = method
         self.target = target

@@ -19,6 +19,11 @@ public struct KeyStatus: Sendable, Equatable, Codable {
         public var reason: String
         /// True if waiting alone won't help.
         public var isMissing: Bool
+        /// Not nil if the step waits for a linked datacenter.
+        public var datacenter: String? {
+            let prefix: String = DatacenterStatus.nodeName(of: "")
+            return self.node.hasPrefix(prefix) ? String(self.node.dropFirst(prefix.count)) : nil
+        }
 
         public init(_ node: String, isServer: Bool, _ reason: String, isMissing: Bool = false) {
             (self.node, self.isServer, self.reason, self.isMissing) = (node, isServer, reason, isMissing)

@@ -163,7 +163,7 @@ enum CatalogHandlers {
 
     /// This must work without a leader, because health probes use it.
     static func datacenters(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        .json(request) { $0.strings([api.cluster.identity.datacenter]) }
+        .json(request) { $0.strings([api.cluster.identity.datacenter] + api.cluster.otherDatacenters) }
     }
 
     static func nodes(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

@@ -38,9 +38,12 @@ public enum FrequentRoutes {
     private static let catalog: [Route] = [
         Route(.get, "/v1/status/leader", StatusHandlers.leader, of: .status, needs: .free),
         Route(.get, "/v1/status/peers", StatusHandlers.peers, of: .status, needs: .free),
-        Route(.put, "/v1/catalog/register", CatalogHandlers.register, of: .node, needs: .byContent, retry: .numbered),
         Route(
-            .put, "/v1/catalog/deregister", CatalogHandlers.deregister, of: .node, needs: .byContent, retry: .numbered),
+            .put, "/v1/catalog/register", CatalogHandlers.register, of: .node, needs: .byContent, retry: .numbered,
+            traits: .datacenterInBody),
+        Route(
+            .put, "/v1/catalog/deregister", CatalogHandlers.deregister, of: .node, needs: .byContent, retry: .numbered,
+            traits: .datacenterInBody),
         Route(
             .get, "/v1/catalog/nodes", CatalogHandlers.nodes, of: .node, needs: .byContent, lists: .all(.node),
             stream: .nodes, view: { _ in .nodes }),

@@ -9,7 +9,8 @@ import Threads
 extension HTTPAPI {
     /// For a request that a server answers. A client agent calls this before it forwards one.
     /// - Parameter isWrite: nil if the route decides. Only its handler knows whether a transaction writes.
-    func checkRates(_ request: APIRequest, isWrite: Bool? = nil) throws(APIError) {
+    /// - Parameter isFar: true if it counts for the reads and writes of another datacenter.
+    func checkRates(_ request: APIRequest, isWrite: Bool? = nil, isFar: Bool = false) throws(APIError) {
         guard self.rateLimiter.isOn, let route = request.route, !route.isLocal, !route.isVital,
             route.subject != .operator, route.body != .transaction || isWrite != nil || self.forwarder != nil,
             !request.received.isRated.exchange(true, ordering: .relaxed)
@@ -19,6 +20,7 @@ extension HTTPAPI {
             refusal.isNotPlaced = true
             throw refusal
         }
+        if isFar { return request.received.isRated.store(false, ordering: .relaxed) }
         let kind: RateLimiter.Kind = isWrite ?? request.mayChange ? .write : .read
         if self.forwarder == nil, self.isRefused(request, by: kind) {
             throw APIError(ClusterError.overloaded(leaderOnly: kind == .write))

@@ -92,6 +92,11 @@ extension HTTPAPI {
         let matched = self.routes.entry(for: path)?.pattern.count ?? path.count
         let action = "\(request.method.name) \(String(decoding: path[..<matched], as: UTF8.self))"
         var event = AuditEvent(.http, outcome, action: action)
+        if let route = request.route, let name = self.otherDatacenter(of: request, route),
+            self.cluster.otherDatacenters.contains(name)
+        {
+            event.action += " in \(name)"
+        }
         // If the request changes a token, the server says its public name.
         if self.routes.secretStart(in: path) == nil {
             event.resource = String(decoding: path[matched...], as: UTF8.self)

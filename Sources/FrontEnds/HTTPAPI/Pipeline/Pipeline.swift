@@ -44,8 +44,9 @@ extension HTTPAPI {
             return try await self.answerByRoute(request)
         // Only a server can park requests.
         case .forward where request.phase.isOnLoop, .view where request.phase.isOnLoop,
-            .relay where request.phase.isOnLoop:
+            .relay where request.phase.isOnLoop, .travel where request.phase.isOnLoop:
             return APIResponse(result: .needsTask)
+        case .travel(let datacenter): return try await self.answer(admitted, in: datacenter)
         case .relay: return try await self.answerByRelay(admitted)
         case .forward(let forwarder): return try await self.forward(admitted, by: forwarder)
         case .view(let route, let forwarder):
@@ -70,6 +71,8 @@ extension HTTPAPI {
         case view(Route, any RequestForwarder)
         /// A server asks its relay first.
         case relay
+        /// A server forwards the request to this datacenter.
+        case travel(String)
         case handle(Route)
     }
 
@@ -92,7 +95,7 @@ extension HTTPAPI {
             }
             return try self.authorize(&request, to: route) ? .view(route, forwarder) : .identify
         }
-        try self.checkDatacenter(request, route)
+        if let datacenter = self.otherDatacenter(of: request, route) { return .travel(datacenter) }
         if !request.hasPassedRelay, self.isRelayed(route) { return .relay }
         guard try self.authorize(&request, to: route) else { return .identify }
         try self.checkRates(request)

@@ -20,19 +20,16 @@ extension HTTPAPI {
     }
 
     func refuseUnavailable(_ route: Route, _ request: APIRequest) throws(APIError) {
-        if route.subject == .acl, !self.callers.isEnabled { throw APIError(401, "ACL support disabled") }
+        // Another datacenter may have access control, and answers for itself.
+        if route.subject == .acl, !self.callers.isEnabled,
+            self.cluster.otherDatacenters.isEmpty || self.otherDatacenter(of: request, route) == nil
+        {
+            throw APIError(401, "ACL support disabled")
+        }
         // An agent must not use the routes for a server's own registrations and process.
         if route.answeredBy == .thisNode, request.isFromAgent {
             throw APIError(403, "client agents can't use this route of a server")
         }
-    }
-
-    func checkDatacenter(_ request: APIRequest, _ route: Route) throws(APIError) {
-        guard !route.isLocal, let datacenter = request.query.first("dc"), !datacenter.isEmpty,
-            datacenter != self.cluster.identity.datacenter, route.subject != .config || route.method == .get
-        else { return }
-        let error = APIError(500, "No path to datacenter")
-        throw route.isMarkedRead ? error.marked : error
     }
 }
 

@@ -119,10 +119,7 @@ extension HTTPAPI {
     }
 
     private func topic(for request: APIRequest, _ route: Route) -> ViewTopic? {
-        let datacenter: String = request.query.first("dc") ?? ""
-        guard request.asksForView, datacenter.isEmpty || datacenter == self.cluster.identity.datacenter else {
-            return nil
-        }
+        guard request.asksForView, self.isThisDatacenter(request.query["dc"]) else { return nil }
         guard let topic = route.view?(request), self.cluster.offersView(of: topic, to: request.caller) else {
             return nil
         }

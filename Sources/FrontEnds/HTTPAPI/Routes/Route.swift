@@ -18,7 +18,7 @@ public final class Route: Sendable {
     /// What a route is about.
     public enum Subject: Sendable {
         case key, session, service, node, query, event, intention, `operator`, status
-        /// Writes go to this datacenter, whatever `?dc` says, because Consul sends them to the primary one.
+        /// Writes ignore `?dc` in a cluster that has never had a link, because Consul sends them to the primary.
         case config
         /// The node that is asked. Everyone may use these routes until the node has reached its first server.
         case agent
@@ -80,10 +80,12 @@ public final class Route: Sendable {
         public static var settingsInPath: Traits { Traits(rawValue: 1 << 5) }
         /// An agent tells its server the client's address.
         public static var needsClientAddress: Traits { Traits(rawValue: 1 << 6) }
-        /// The handler waits for its turn and for an identity provider, so an agent gives its server more time.
+        /// The handler waits for its turn and for an identity provider or another cluster, so an agent gives its server more time.
         public static var asksProvider: Traits { Traits(rawValue: 1 << 7) }
         /// Only agents may number this write.
         public static var refusesIdempotencyKey: Traits { Traits(rawValue: 1 << 8) }
+        /// `Datacenter` in the body takes precedence over `?dc`.
+        public static var datacenterInBody: Traits { Traits(rawValue: 1 << 9) }
         /// The handler sets `cached`, so an agent tells its server which body it has. `answersFromCache` implies this.
         public static var repeatsBodies: Traits { Traits(rawValue: 1 << 15) }
     }
@@ -105,6 +107,8 @@ public final class Route: Sendable {
     let onLoop: LoopHandler?
     /// The counters of its requests. They are named after the first word of the pattern.
     let counters: RequestCounters.Part
+    /// True if another datacenter may ask it.
+    let crossesLinks: Bool
 
     /// - Parameters:
     ///   - needs: the right that is checked before the handler runs.
@@ -134,6 +138,9 @@ public final class Route: Sendable {
         self.traits = traits
         self.view = view
         self.onLoop = onLoop
+        let isForNodes: Bool =
+            if case .agents = needs { true } else { NodePath.all.contains { "\($0)" == "\(pattern)" } }
+        self.crossesLinks = answeredBy == .servers && !isForNodes
         self.counters = RouteTable.counters(for: Array(pattern.description.utf8))
     }
 

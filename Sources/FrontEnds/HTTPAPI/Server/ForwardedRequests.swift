@@ -15,6 +15,10 @@ extension HTTPAPI {
     /// - Parameter origin: the agent's node name from its certificate. Routes that concern only this process are then
     ///   refused. Nil for requests from within this process, whose header contains the node's name.
     public func respond(to peer: PeerHTTPRequest, origin: String? = nil) async -> PeerHTTPResponse {
+        await self.respond(to: peer, origin: origin, isLink: false)
+    }
+
+    func respond(to peer: PeerHTTPRequest, origin: String?, isLink: Bool) async -> PeerHTTPResponse {
         if let origin, peer.method == HeldAnswers.keeping {
             self.heldAnswers.keep(peer.target, for: origin)
             return self.encode(fitting: APIResponse(status: 200, body: ByteBuffer()))
@@ -24,9 +28,10 @@ extension HTTPAPI {
             let part: ByteBuffer? = await self.heldAnswers.nextPart(of: peer.target, for: origin)
             return self.encode(fitting: APIResponse(status: part == nil ? 404 : 200, body: part ?? ByteBuffer()))
         }
-        switch self.request(peer, origin: origin) {
+        switch self.request(peer, origin: origin, isLink: isLink) {
         case .failure(let error): return self.encode(fitting: error.response)
         case .success(let request):
+            if isLink, let refusal = self.refusal(ofFar: request) { return self.encode(fitting: refusal.response) }
             if let refusal = self.refuseTooLarge(request) { return self.encode(fitting: refusal) }
             let known: String? = peer.last(ForwardedHeader.body)
             return await self.respondInTurn(to: request) { await self.encode($0, to: request, knownBody: known) }
@@ -59,7 +64,8 @@ extension HTTPAPI {
         }
     }
 
-    private func request(_ peer: PeerHTTPRequest, origin: String?) -> Result<APIRequest, APIError> {
+    private func request(_ peer: PeerHTTPRequest, origin: String?, isLink: Bool = false) -> Result<APIRequest, APIError>
+    {
         let target: RequestTarget
         do throws(RequestTarget.Malformed) {
             target = try RequestTarget(peer.target)
@@ -68,7 +74,7 @@ extension HTTPAPI {
         }
         let headers = RequestHeaders(peer.headers.lazy.map { (name: $0.name, value: $0.value) })
         let named = peer.headers.first { equalsIgnoringCase($0.name.utf8, Self.originHeader.utf8) }?.value
-        var agent = ForwardingAgent(node: origin ?? named, isAgent: origin != nil)
+        var agent = ForwardingAgent(node: origin ?? named, isAgent: origin != nil, isLink: isLink)
         if agent.isAgent {
             agent.isOwnCall = named == nil
             agent.id = peer.last(ForwardedHeader.agentID) ?? ""
@@ -103,10 +109,11 @@ extension HTTPAPI {
 
     private func encode(collecting response: APIResponse, for request: APIRequest) async -> PeerHTTPResponse {
         var response = response
+        var most: Int = self.settings.maximumForwardedBody.rawValue
+        // The stream may come over a slow link.
+        if request.received.agent.takesParts { most = min(most, 2 * HeldAnswers.partSize) }
         do {
-            while let stream = response.stream,
-                response.body.readableBytes <= self.settings.maximumForwardedBody.rawValue
-            {
+            while let stream = response.stream, response.body.readableBytes <= most {
                 if var piece = try await stream.next() {
                     response.body.writeBuffer(&piece)
                 } else {
@@ -218,13 +225,13 @@ extension HTTPAPI {
     }
 
     /// Forwards a request that only the cluster can answer.
-    func forward(_ request: APIRequest, by forwarder: any RequestForwarder) async throws(APIError) -> APIResponse {
+    func forward(_ request: APIRequest, by forwarder: any HTTPForwarder) async throws(APIError) -> APIResponse {
         var body = request.body
         var reservation: Quota.Reservation?
         defer { withExtendedLifetime(reservation) {} }
         if let stream = request.stream { (body, reservation) = try await self.collect(stream, in: request.lane) }
         var peer = self.passedOn(request, body: body)
-        if request.connection != nil, request.route?.isVital == false {
+        if request.connection != nil || request.received.agent.takesParts, request.route?.isVital == false {
             peer.headers.append(PeerHeader(ForwardedHeader.parts, ""))
         }
         // The target of a blocking query is new each time.
@@ -255,7 +262,7 @@ extension HTTPAPI {
         }
         switch result {
         case .success(let answer):
-            var response: APIResponse = self.decode(answer)
+            var response: APIResponse = self.decode(answer, from: forwarder)
             if let tag = answer.headers.last(where: { $0.name == ForwardedHeader.body })?.value {
                 self.receivedBodies.complete(&response, tag: tag, offered: offered, target: peer.target)
             }
@@ -299,7 +306,7 @@ extension HTTPAPI {
         return wait + Nanoseconds(wait.rawValue / 16) + margin
     }
 
-    public func decode(_ answer: PeerHTTPResponse) -> APIResponse {
+    public func decode(_ answer: PeerHTTPResponse, from source: (any HTTPForwarder)? = nil) -> APIResponse {
         var response = APIResponse(status: Int(answer.status), body: ByteBuffer(answer.body))
         for header in answer.headers {
             switch header.name {
@@ -307,7 +314,7 @@ extension HTTPAPI {
             case "X-Consul-Default-Acl-Policy", "Vary": break
             case ForwardedHeader.body: break
             case ForwardedHeader.parts:
-                guard let forwarder = self.forwarder, let status = Int(header.value.prefix(3)) else { break }
+                guard let forwarder = source ?? self.forwarder, let status = Int(header.value.prefix(3)) else { break }
                 (response.status, response.body) = (status, ByteBuffer())
                 let parts: HeldParts = HeldParts(
                     of: String(header.value.dropFirst(4)), at: forwarder, timeout: self.forwardMargin)

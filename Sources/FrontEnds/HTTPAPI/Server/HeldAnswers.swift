@@ -96,12 +96,12 @@ final class HeldAnswers: Sendable {
 /// The parts of an answer that the agent's server holds.
 final class HeldParts: Sendable {
     private let id: String
-    private let forwarder: any RequestForwarder
+    private let forwarder: any HTTPForwarder
     private let timeout: Nanoseconds
     private let hasEnded: Atomic<Bool> = Atomic(false)
     private let renewals: Task<Void, Never>
 
-    init(of id: String, at forwarder: any RequestForwarder, timeout: Nanoseconds) {
+    init(of id: String, at forwarder: any HTTPForwarder, timeout: Nanoseconds) {
         (self.id, self.forwarder, self.timeout) = (id, forwarder, timeout)
         self.renewals = Task {
             while (try? await Task.sleep(for: HeldAnswers.lease / 4)) != nil {

@@ -50,7 +50,7 @@ extension HTTPAPI {
             switch try self.dispatch(&request) {
             case .answer(let answer): finish(answer)
             case .forward(let forwarder): self.forward(request, by: forwarder, loop, finish)
-            case .view, .identify, .relay: return false
+            case .view, .identify, .relay, .travel: return false
             case .handle(let route):
                 guard let handler = route.onLoop else { return false }
                 try handler(self, request, loop, finish)
@@ -88,7 +88,7 @@ extension HTTPAPI {
             guard let (topic, found) = self.readyView(for: request, route) else { return false }
             request.source = .view(topic, isCacheHit: found.wasThere)
             self.answer(request, by: route, list, from: .success(found.view), loop, reply)
-        case .answer, .identify, .forward, .relay: return false
+        case .answer, .identify, .forward, .relay, .travel: return false
         }
         return true
     }

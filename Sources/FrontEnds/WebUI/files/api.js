@@ -73,8 +73,6 @@ async function ask(path, signal, secret = token.get()) {
  */
 export async function send(method, path, body) {
   const secret = token.get()
-  // If the link was removed, a config entry would be written at home. A read fails then.
-  if (isFar && path.startsWith('config')) await get('status/leader')
   const response = await fetch(url(path), { method, body, headers: secret ? { 'X-Consul-Token': secret } : {} })
   const text = await response.text()
   if (!response.ok) throw new Refusal(response.status, text.trim())

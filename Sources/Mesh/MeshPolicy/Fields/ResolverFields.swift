@@ -114,7 +114,7 @@ extension EntryChecks {
             self.spare(target, subsets, of: service, at: path)
         }
         let policy = fields.object("Policy")
-        let oneDatacenter: FieldRule = .notOffered("there is one datacenter")
+        let oneDatacenter: FieldRule = .notOffered("the mesh spans one datacenter")
         if policy.text("Mode") != "sequential" { self.check(oneDatacenter, "Mode", of: policy, at: path + ".Policy.") }
         self.check(oneDatacenter, "Regions", of: policy, at: path + ".Policy.")
     }

@@ -39,6 +39,7 @@ struct AgentDoctor: Sendable {
                 { _ in Remarks(findings: server.keyFindings) },
                 { _ in server.recoveryRemarks },
                 { _ in server.copyRemarks },
+                { _ in server.datacenters?.statuses.remarks ?? Remarks() },
                 { _ in migration?.remarks ?? Remarks() },
                 { _ in backups?.status.remarks ?? Remarks() },
                 {

@@ -4,16 +4,19 @@ import AutoConfig
 import Certificates
 import ClusterAPI
 import DNSServer
+import Federation
 import HTTPAPI
 import NIOCore
 import Protocol
 import Replica
 import Server
+import Transport
 
 /// Starts a server, and answers what other nodes forward to it as if it had arrived here directly.
 struct PeerPort: NodePart, ServerServices {
     let callers: any CallerDirectory
     let audit: AuditTrail?
+    let links: (datacenters: any DatacenterAPI, door: any LinkHandler)?
     private let server: Server
     private let group: any EventLoopGroup
     private let http: HTTPAPI
@@ -27,6 +30,8 @@ struct PeerPort: NodePart, ServerServices {
     ) {
         self.callers = callers
         self.audit = audit
+        let door = LinkDoor(features.links, audit: audit) { await http.respond(to: $0, within: $1, fromDatacenter: $2) }
+        self.links = (features.links, door)
         self.server = features.server
         self.group = node.group
         self.http = http

@@ -53,7 +53,21 @@ final class ProcessControl: ProcessControlAPI, NodePart {
     private func members(of server: Server, wide: Bool) async -> [Member] {
         guard let view = try? await server.view(.stale, timeout: .seconds(2)) else { return [] }
         let lost: Set<String> = view.knownLeader ? [] : await Self.unreachableServers(of: server)
-        return self.memberList.members(in: view.registry, lost: lost, wide: wide)
+        let own: [Member] = self.memberList.members(in: view.registry, lost: lost, wide: wide)
+        guard wide, let far = server.datacenters?.statuses.dropFirst() else { return own }
+        return (own + far.filter { $0.state != .suspended }.flatMap(self.servers)).sorted { $0.name < $1.name }
+    }
+
+    private func servers(of far: DatacenterStatus) -> [Member] {
+        far.servers.map { server in
+            let (host, port) = Replica.split(address: server.address)
+            var member: Member = self.memberList.member(
+                (server.name, host, far.name, server.id), version: nil, isAlive: server.isAlive,
+                serverPort: UInt32(port), wide: true)
+            // These tags come from this node's configuration.
+            member.tags.removeAll { ["acls", "bootstrap", "expect"].contains($0.name) }
+            return member
+        }
     }
 
     /// The ids of the servers to which this one has had no connection for 3 s. Without a leader, the catalog can't show them.
@@ -98,7 +112,7 @@ final class ProcessControl: ProcessControlAPI, NodePart {
                     [
                         ("acl", self.callers.isEnabled ? "enabled" : "disabled"),
                         ("bootstrap", "\(self.configuration.bootstrapExpect == 1)"),
-                        ("known_datacenters", "1"),
+                        ("known_datacenters", "\(server.otherDatacenters.count + 1)"),
                         ("leader", "\(server.isLeader)"), ("leader_addr", await server.leaderAddress()),
                         ("server", "true"),
                     ]

@@ -1,0 +1,145 @@
+import Certificates
+import ClusterAPI
+import JSON
+import Logging
+import Protocol
+import Registry
+import Transport
+import Units
+
+// The orders of an operator.
+extension DatacenterLinks {
+    public func invite(
+        _ name: String, for lifetime: Nanoseconds, addresses: [String], _ store: DocumentStore
+    ) async throws(ClusterError) -> DatacenterInvitation {
+        guard Link.isName(name) else { throw .refused(.invalid, "Name must have 1 to 63 letters, digits, - and _") }
+        try await self.demandFree(name)
+        let token = LinkToken(for: name, primary: try self.own(at: addresses))
+        let now: Int64 = UnixSeconds.now().rawValue
+        let expiry: Int64 = now + Int64(lifetime.rawValue / 1_000_000_000)
+        try await store.prepareServers(for: Registry.linksLevel)
+        try await self.change(store) { membership throws(ClusterError) in
+            try membership.invite(name, id: token.id, until: expiry, now: now)
+        }
+        return DatacenterInvitation(name: name, token: token.text, expires: RFC3339.format(second: Int(expiry)))
+    }
+
+    /// The primary stores the link first. If this side then fails, the same token finishes the join.
+    public func join(_ text: Secret, addresses: [String], _ store: DocumentStore) async throws(ClusterError) {
+        let token = try LinkToken(text: text.exposed)
+        var primary: Link = token.primary
+        primary.id = token.id
+        var trial: Membership = try await self.read()
+        try trial.join(primary)
+        guard token.name == self.name else {
+            throw .refused(
+                .invalid,
+                "the token is for \(token.name), but this datacenter is \(self.name): make a token for this name at the primary"
+            )
+        }
+        try await self.demandFree(primary.name)
+        var request = JoinRequest(secret: token.secret, own: try self.own(at: addresses), isTrial: true)
+        let address: String = try await self.find(primary)
+        let _: JoinResponse = try await self.visit(primary, at: address, PeerRequest(.join, request))
+        try await store.prepareServers(for: Registry.linksLevel)
+        request.isTrial = false
+        do throws(ClusterError) {
+            let response: JoinResponse = try await self.visit(primary, at: address, PeerRequest(.join, request))
+            primary.learn(from: response.own)
+            try await self.change(store) { membership throws(ClusterError) in
+                try membership.join(primary)
+                membership.follow(response.roster, as: self.name)
+            }
+        } catch {
+            throw .outcomeUnknown("the join may be half done (\(error)): repeat it with the same token")
+        }
+        self.logger.notice("this datacenter has joined a primary", metadata: ["remote": "\(primary.name)"])
+    }
+
+    public func leave(isForced: Bool, _ store: DocumentStore) async throws(ClusterError) {
+        guard let primary = try await self.read().primary else {
+            throw .refused(.conflict, "this datacenter is no secondary: a primary uses serai datacenter remove")
+        }
+        do throws(ClusterError) {
+            let _: NoContent = try await self.visit(primary, at: self.find(primary), PeerRequest(.leave, NoContent()))
+        } catch {
+            let advice: String = "run serai datacenter remove \(self.name) there"
+            guard isForced else {
+                throw .refused(.unavailable, "\(error). With -force, this datacenter leaves anyway; then \(advice)")
+            }
+            self.logger.warning("the primary was not told: \(advice)", metadata: ["reason": "\(error)"])
+        }
+        try await self.change(store) { if $0.primary?.id == primary.id { $0 = Membership(cluster: $0.cluster) } }
+    }
+
+    public func remove(_ name: String, _ store: DocumentStore) async throws(ClusterError) {
+        try await self.change(store) { membership throws(ClusterError) in try membership.remove(name) }
+    }
+
+    public func resume(_ name: String, _ store: DocumentStore) async throws(ClusterError) {
+        try await self.change(store) { membership throws(ClusterError) in try membership.resume(name) }
+    }
+
+    private func own(at addresses: [String]) throws(ClusterError) -> Link {
+        guard Link.areAddresses(addresses) else {
+            throw .refused(.invalid, "Addresses: give at most \(Link.addressesMax), each as host:port")
+        }
+        var link: Link = self.own
+        link.addresses = addresses
+        return link
+    }
+
+    /// A node that is configured with the other datacenter's name would answer for it.
+    private func demandFree(_ name: String) async throws(ClusterError) {
+        if name == self.name { throw .refused(.conflict, "the name \(name) is taken by this datacenter itself") }
+        let registry: Registry = try await self.ports.view(.default, timeout: .seconds(10)).registry
+        if let node = registry.allNodes().value.first(where: { $0.datacenter == name }) {
+            throw .refused(.conflict, "the name \(name) is taken: the node \(node.name) here has it as its datacenter")
+        }
+    }
+
+    // MARK: - Calls that need no link
+
+    /// The first of a datacenter's addresses at which a server with a leader responds.
+    func find(_ link: Link) async throws(ClusterError) -> String {
+        var failures: [String] = []
+        let found: String? = await withTaskGroup(of: (address: String, failure: String?).self) { group in
+            for address in link.dialed {
+                group.addTask {
+                    do throws(ClusterError) {
+                        let ping = PeerRequest(.ping, NoContent())
+                        let _: NoContent = try await self.visit(link, at: address, ping, timeout: .seconds(4))
+                        return (address, nil)
+                    } catch {
+                        return (address, "\(error)")
+                    }
+                }
+            }
+            defer { group.cancelAll() }
+            for await (address, failure) in group {
+                guard let failure else { return address }
+                failures.append(failure)
+            }
+            return nil
+        }
+        if let found { return found }
+        throw .refused(
+            .unavailable,
+            "\(self.name) reaches no server of \(link.name) (\(failures.sorted().joined(separator: "; "))). "
+                + "The servers of both must reach each other's server port")
+    }
+
+    private func visit<Message: Decodable>(
+        _ link: Link, at address: String, _ request: PeerRequest, timeout: Duration = .seconds(10)
+    ) async throws(ClusterError) -> Message {
+        let pool: PeerPool = self.ports.pool(for: LinkTrust(isVisit: true) { link.refusal(of: $0) })
+        defer { pool.shutdown() }
+        let response: PeerResponse
+        do throws(TransportError) {
+            response = try await pool.connection(to: address).call(request, timeout: timeout)
+        } catch {
+            throw .refused(.unavailable, error.text(at: address))
+        }
+        return try response.linkMessage()
+    }
+}

@@ -1,0 +1,69 @@
+import Certificates
+import ClusterAPI
+import Units
+
+extension DatacenterLinks: DatacenterAPI {
+    private var nearestFirst: [Contact] {
+        self.contacts.map { (order: ($0.reach.roundTrip?.rawValue ?? .max, $0.link.name), contact: $0) }
+            .sorted { $0.order < $1.order }.map(\.contact)
+    }
+
+    public var names: [String] { self.nearestFirst.map(\.link).filter { !$0.isSuspended }.map(\.name) }
+
+    public func forwarder(to name: String) -> (any HTTPForwarder)? { self.known?.contacts[name].map(FarCall.init) }
+
+    public var statuses: [DatacenterStatus] {
+        var own = DatacenterStatus(self.name, .local, isPrimary: self.known?.membership.primary == nil)
+        own.servers = self.ports.ownServers
+        return [own] + self.farStatuses
+    }
+
+    public var farStatuses: [DatacenterStatus] {
+        self.nearestFirst.map { contact in
+            let (link, reach, now): (Link, Reachability, Instant) = (contact.link, contact.reach, SystemClock.now())
+            var status = DatacenterStatus(
+                link.name, link.isSuspended ? .suspended : reach.state(at: now), isPrimary: link.isPrimary)
+            status.servers = reach.best?.own.servers ?? link.servers
+            status.roundTripMs = reach.roundTrip.map { Double($0.rawValue / 1000) / 1000 }
+            status.lastContactMs = reach.lastContact.map { now.since($0).rawValue / 1_000_000 }
+            status.lastError =
+                link.isSuspended
+                ? "only a restored backup had this link: serai datacenter resume \(link.name) opens it" : reach.failure
+            if let there = reach.best.flatMap({ AccessMode(rawValue: $0.access) }), there != self.access {
+                status.warnings = ["\(link.name) has \(there.words), but \(self.name) has \(self.access.words)"]
+            }
+            return status
+        }
+    }
+
+    /// Servers show certificates of the new CA from `switching` on. Each link must have stored its pin before that.
+    public var keyWaits: [KeyStatus.Wait] {
+        let authority: CertificateAuthority = self.ports.authority
+        let pins: Set<String> = Set(authority.trustedPins)
+        return self.contacts.filter { !$0.link.isSuspended }.compactMap { contact in
+            let reach: Reachability = contact.reach
+            let (node, stored): (String, [String]) = (
+                DatacenterStatus.nodeName(of: contact.link.name), reach.best?.storedPins ?? []
+            )
+            let state: DatacenterStatus.State = reach.state(at: SystemClock.now())
+            switch authority.secret.step {
+            case .switching: return nil
+            case nil:
+                let waits: Bool = state == .active && !pins.isSuperset(of: stored)
+                return waits ? KeyStatus.Wait(node, isServer: false, "still trusts the old CA") : nil
+            case .prepared, .sharing, .issuing:
+                if pins.isSubset(of: stored) { return nil }
+                let isMissing: Bool = state == .failing || state == .leaderless
+                return KeyStatus.Wait(
+                    node, isServer: false,
+                    isMissing
+                        ? "can't store the new CA: serai datacenter list shows why" : "has not stored the new CA yet",
+                    isMissing: isMissing)
+            }
+        }
+    }
+}
+
+extension AccessMode {
+    fileprivate var words: String { self == .off ? "no access control" : "the default_policy \(self.rawValue)" }
+}

@@ -1,0 +1,73 @@
+import ClusterAPI
+import Units
+
+/// The results of one server's probes of another datacenter, and what follows from them. It does no I/O.
+struct Reachability: Sendable {
+    private struct Endpoint {
+        /// Nil after a failure.
+        var response: ProbeResponse?
+        var failure: String = ""
+        var roundTrips: [Nanoseconds] = []
+
+        var roundTrip: Nanoseconds { self.roundTrips.sorted().dropFirst(self.roundTrips.count / 2).first ?? .zero }
+        /// The leader answers a linearizable request soonest.
+        var rank: Int { self.response?.isLeader == true ? 0 : self.response?.hasLeader == true ? 1 : 2 }
+    }
+
+    /// A silent datacenter counts as lost after `interval + timeout + grace`, which must stay below 10 s.
+    static let interval: Nanoseconds = .seconds(1)
+    static let timeout: Nanoseconds = .seconds(6)
+    /// Requests wait this long after the last server was lost. A connection is replaced within that time.
+    private static let grace: Nanoseconds = .milliseconds(1500)
+
+    private var endpoints: [String: Endpoint] = [:]
+    private var graceEnd: Instant
+    private(set) var lastContact: Instant?
+
+    /// The other side of a new link may need a moment to store it.
+    init(now: Instant) { self.graceEnd = now + .seconds(5) }
+
+    mutating func heard(_ response: ProbeResponse, from address: String, asked: Instant, now: Instant) {
+        let before: Endpoint = self.endpoints[address] ?? Endpoint()
+        var response: ProbeResponse = response
+        if response.roster == nil, response.rosterVersion == before.response?.rosterVersion {
+            response.roster = before.response?.roster
+        }
+        // The first time includes the handshake, so the second one replaces it.
+        let time: Nanoseconds = now.since(asked)
+        let earlier: [Nanoseconds] = before.roundTrips.count == 1 ? [time] : before.roundTrips.suffix(8)
+        self.endpoints[address] = Endpoint(response: response, roundTrips: earlier + [time])
+        self.lastContact = now
+    }
+
+    mutating func failed(_ address: String, _ reason: String, now: Instant) {
+        if self.endpoints[address]?.response != nil { self.graceEnd = now + Self.grace }
+        self.endpoints[address] = Endpoint(failure: String(reason.prefix(500)))
+    }
+
+    mutating func forget(_ address: String, now: Instant) {
+        self.failed(address, "", now: now)
+        self.endpoints[address] = nil
+    }
+
+    /// The addresses that respond, the best first.
+    var usable: [String] {
+        self.endpoints.filter { $0.value.response != nil }.map { ($0.value.rank, $0.key) }.sorted(by: <).map(\.1)
+    }
+
+    var best: ProbeResponse? { self.usable.first.flatMap { self.endpoints[$0]?.response } }
+
+    var roundTrip: Nanoseconds? { self.endpoints.values.filter { $0.response != nil }.map(\.roundTrip).min() }
+
+    /// A server that has refused says more than one that is down, so the longest text is the best guess.
+    var failure: String { self.endpoints.values.map { ($0.failure.count, $0.failure) }.max(by: <)?.1 ?? "" }
+
+    func rosterVersion(at address: String) -> UInt64 {
+        self.endpoints[address]?.response.flatMap { $0.roster == nil ? nil : $0.rosterVersion } ?? 0
+    }
+
+    func state(at now: Instant) -> DatacenterStatus.State {
+        if let best { return best.hasLeader ? .active : .leaderless }
+        return now < self.graceEnd ? .connecting : .failing
+    }
+}

@@ -1,0 +1,127 @@
+import AccessPolicy
+import ClusterAPI
+import JSON
+import NIOCore
+import Protocol
+import Registry
+import Threads
+import Units
+
+// Requests for another datacenter, and from one. To that datacenter, this server is what a client agent is to its server.
+extension HTTPAPI {
+    /// The datacenter that the request names. Nil if this one answers.
+    func otherDatacenter(of request: APIRequest, _ route: Route) -> String? {
+        let readsBody: Bool = route.traits.contains(.datacenterInBody) && self.mayHaveLinks
+        guard readsBody || !request.query.isEmpty, !route.isLocal else { return nil }
+        var name: String = request.query["dc"]
+        // The handler reports a body that can't be read.
+        if readsBody, case .object(let fields)? = try? request.json(),
+            let written = JSONFields(fields)["Datacenter"]?.text, !written.isEmpty
+        {
+            name = written
+        }
+        if self.isThisDatacenter(name) { return nil }
+        return route.subject == .config && route.method != .get && !self.mayHaveLinks ? nil : name
+    }
+
+    /// A node may be configured with the name of a linked datacenter by mistake. It must not answer for that one.
+    func isThisDatacenter(_ name: String) -> Bool {
+        name.isEmpty || name == self.cluster.identity.datacenter && !self.cluster.otherDatacenters.contains(name)
+    }
+
+    /// On a server, it is true from the first token or link on, and while the server has no state.
+    private var mayHaveLinks: Bool {
+        guard self.datacenters != nil, let server = try? self.server else {
+            return !self.cluster.otherDatacenters.isEmpty
+        }
+        return server.currentView?.reading { $0.hasLinksDocument } ?? true
+    }
+
+    /// The other datacenter checks the rights.
+    func answer(_ request: APIRequest, in datacenter: String) async throws(APIError) -> APIResponse {
+        let state: ReadView = try await self.view(.stale)
+        guard !request.received.agent.isLink, let link = self.datacenters?.forwarder(to: datacenter) else {
+            if let route = request.route, self.otherDatacenter(of: request, route) == nil {
+                return try await self.answerByRoute(request)
+            }
+            var error = APIError(500, "No path to datacenter")
+            // The link may have ended since an earlier attempt of this write.
+            error.isNotPlaced = self.datacenters != nil
+            throw request.route?.isMarkedRead == true ? error.marked : error
+        }
+        try self.checkRates(request, isWrite: request.mayChange, isFar: true)
+        // Watches must not hold up renewals and revocations.
+        let isVital: Bool = request.mayChange && request.route?.isVital == true
+        let slot: Quota.Reservation = try self.startWaiting(request, wasAdmitted: isVital)
+        defer { withExtendedLifetime(slot) {} }
+        var token: String = self.usedToken(of: request)
+        if self.callers.isEnabled, !token.isEmpty {
+            let secrets: TokenSecrets = try self.server.tokenSecrets
+            let stored: AccessToken? = state.reading {
+                $0.accessToken(withSecretHash: secrets.hash(token, in: $0)).value
+            }
+            if stored?.isLocal == true { token = "" }
+        }
+        let sent: APIRequest =
+            request.query.has("token")
+            ? try request.asking(with: request.query.parameters.filter { $0.name != "token" }) : request
+        // The other side counts wrong tokens by address.
+        let client: String =
+            request.client.address.isEmpty ? self.cluster.identity.advertiseAddress : request.client.address
+        let caller: [PeerHeader] = [
+            PeerHeader(FarRequest.tokenHeader, token), PeerHeader(ForwardedHeader.client, client),
+        ]
+        return try await self.forward(sent, by: FarRequest(link, caller: caller, timeLimit: request.timeLimit))
+    }
+
+    /// Answers a request that a server of another datacenter has forwarded.
+    public func respond(
+        to peer: PeerHTTPRequest, within milliseconds: UInt32, fromDatacenter name: String
+    ) async -> PeerHTTPResponse {
+        let origin: String = DatacenterStatus.nodeName(of: name)
+        var peer: PeerHTTPRequest = peer
+        // The other headers speak of nodes, histories and audit files that are not this cluster's.
+        peer.headers.removeAll { !FarRequest.headers.contains($0.name) }
+        peer.headers.append(PeerHeader(ForwardedHeader.origin, origin))
+        if milliseconds > 0 { peer.headers.append(PeerHeader(ForwardedHeader.timeLimit, String(milliseconds))) }
+        return await self.respond(to: peer, origin: origin, isLink: true)
+    }
+
+    func refusal(ofFar request: APIRequest) -> APIError? {
+        guard let route = request.route, route.crossesLinks else {
+            return APIError(
+                403, "other datacenters can't use this route: ask a node of \(self.cluster.identity.datacenter)")
+        }
+        // Consul would apply a repeated write twice.
+        guard self.isRelayed(route) else { return nil }
+        var refusal = APIError(503, "\(self.cluster.identity.datacenter) answers this when its migration is finished")
+        refusal.isNotPlaced = true
+        return refusal
+    }
+}
+
+/// Gives a request the token that may leave this datacenter, and no more time than its agent waits.
+private final class FarRequest: HTTPForwarder {
+    static let tokenHeader: String = "X-Consul-Token"
+    static let headers: [String] = [FarRequest.tokenHeader, "Accept", ForwardedHeader.client, ForwardedHeader.parts]
+
+    private let link: any HTTPForwarder
+    private let caller: [PeerHeader]
+    private let timeLimit: Nanoseconds?
+
+    init(_ link: any HTTPForwarder, caller: [PeerHeader], timeLimit: Nanoseconds?) {
+        (self.link, self.caller, self.timeLimit) = (link, caller, timeLimit)
+    }
+
+    func forward(
+        _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds
+    ) async throws(ClusterError) -> PeerHTTPResponse {
+        var request: PeerHTTPRequest = request
+        // The request for a further part has no header, and is never refused for lack of room.
+        if !request.headers.isEmpty {
+            request.headers =
+                request.headers.filter { old in !self.caller.contains { $0.name == old.name } } + self.caller
+        }
+        return try await self.link.forward(request, retry: retry, timeout: min(timeout, self.timeLimit ?? timeout))
+    }
+}

@@ -1,0 +1,91 @@
+import AccessPolicy
+import ClusterAPI
+import HTTPAPI
+import JSON
+import Units
+
+/// The links to other datacenters. The tokens of clients travel over a link, so making one needs `acl:write`, too.
+enum DatacenterHandlers {
+    static var routes: [Route] {
+        let write: RouteNeed = .single(.write, .operator)
+        return [
+            Route(.get, "/v1/operator/datacenters", Self.list, of: .operator, needs: .single(.read, .operator)),
+            Route(.put, "/v1/operator/datacenter/token", Self.token, of: .operator, needs: write),
+            Route(.put, "/v1/operator/datacenter/join", Self.join, of: .operator, needs: write, traits: .asksProvider),
+            Route(
+                .put, "/v1/operator/datacenter/leave", Self.leave, of: .operator, needs: write, traits: .asksProvider),
+            Route(.put, "/v1/operator/datacenter/link/*", Self.resume, of: .operator, needs: write),
+            Route(.delete, "/v1/operator/datacenter/link/*", Self.remove, of: .operator, needs: write),
+        ]
+    }
+
+    private static func links(_ api: HTTPAPI) throws(APIError) -> any DatacenterAPI {
+        guard let links = api.datacenters else { throw APIError(501, "this server can't link datacenters") }
+        return links
+    }
+
+    private static func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        // A server that has just started does not know its links yet.
+        _ = try await api.view(.stale)
+        return .json(request, sorting: try self.links(api).statuses)
+    }
+
+    private static func change(
+        _ api: HTTPAPI, _ request: APIRequest,
+        _ body: (any DatacenterAPI, DocumentStore) async throws(ClusterError) -> Void
+    ) async throws(APIError) -> APIResponse {
+        let (links, store): (any DatacenterAPI, DocumentStore) = (try self.links(api), try api.documents(for: request))
+        do throws(ClusterError) { try await body(links, store) } catch { throw APIError(error) }
+        return try await self.list(api, request)
+    }
+
+    private static func token(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        try request.require(.write(.acl))
+        let (links, store): (any DatacenterAPI, DocumentStore) = (try self.links(api), try api.documents(for: request))
+        let (name, time, addresses): (String, Nanoseconds?, [String]) = try request.decode { json throws(JSONError) in
+            let fields = try JSONFields(json, type: "DatacenterToken")
+            try fields.refuseOthers(than: ["Name", "TTL", "Addresses"])
+            return (try fields.string("Name"), try fields.duration("TTL"), try fields.strings("Addresses"))
+        }
+        let lifetime: Nanoseconds = time ?? .seconds(24 * 3600)
+        guard lifetime >= .seconds(1), lifetime <= .seconds(720 * 3600) else {
+            throw APIError(400, "TTL must be between 1s and 720h")
+        }
+        let invitation: DatacenterInvitation = try await APIError.converting(
+            await links.invite(name.asciiLowercased, for: lifetime, addresses: addresses, store))
+        return .json(request, sorting: invitation)
+    }
+
+    private static func join(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        try request.require(.write(.acl))
+        _ = try self.links(api)
+        let (token, addresses): (Secret, [String]) = try request.decode { json throws(JSONError) in
+            let fields = try JSONFields(json, type: "DatacenterJoin")
+            try fields.refuseOthers(than: ["Token", "Addresses"])
+            return (Secret(try fields.string("Token")), try fields.strings("Addresses"))
+        }
+        return try await self.change(api, request) { links, store throws(ClusterError) in
+            try await links.join(token, addresses: addresses, store)
+        }
+    }
+
+    private static func leave(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let isForced: Bool = try request.flag("force") ?? false
+        return try await self.change(api, request) { links, store throws(ClusterError) in
+            try await links.leave(isForced: isForced, store)
+        }
+    }
+
+    private static func resume(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        try request.require(.write(.acl))
+        return try await self.change(api, request) { links, store throws(ClusterError) in
+            try await links.resume(request.restText.asciiLowercased, store)
+        }
+    }
+
+    private static func remove(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        try await self.change(api, request) { links, store throws(ClusterError) in
+            try await links.remove(request.restText.asciiLowercased, store)
+        }
+    }
+}
