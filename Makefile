@@ -15,6 +15,8 @@ SEEDS ?= 20000
 FROM ?= 1
 SERVERS ?= 3
 AGENTS ?= 1
+# DATACENTERS=2 starts a joined pair.
+DATACENTERS ?= 1
 # ACL=on turns access control on.
 ACL ?=
 PROXY ?= envoy
@@ -65,7 +67,7 @@ debug-all: needs-build
 	$(SWIFT) test --filter '^$$'
 
 up: debug
-	SERAI=.build/debug/serai cluster/local up --servers $(SERVERS) --agents $(AGENTS) $(if $(filter on,$(ACL)),--acl)
+	SERAI=.build/debug/serai cluster/local up --servers $(SERVERS) --agents $(AGENTS) --datacenters $(DATACENTERS) $(if $(filter on,$(ACL)),--acl)
 
 down:
 	cluster/local down

@@ -26,6 +26,8 @@ class Setting:
     tls: bool = True
     #: No configuration has a token, not even for DNS. The operator gets one from `/v1/acl/bootstrap` of the last node.
     bootstrap: bool = False
+    #: The addresses of the nodes begin so. Clusters that run side by side need different ones.
+    subnet: str = "127.0.0"
 
     def sized(self, servers: int, agents: int = 0) -> Self:
         return dataclasses.replace(self, servers=servers, agents=agents)
@@ -75,7 +77,7 @@ class Cluster:
         """Configures one more `server` or `agent`. It does not run yet."""
         group = self.servers if role == "server" else self.agents
         name = f"{role if role == 'server' else self.agent_name}-{len(group) + 1}"
-        host = f"127.0.0.{len(group) + (1 if role == 'server' else 11)}"
+        host = f"{self.setting.subnet}.{len(group) + (1 if role == 'server' else 11)}"
         ports = {"server": BASE_PORT - 200, "dns": BASE_PORT + 100}
         if self.setting.tls:
             ports |= {"http": -1, "https": BASE_PORT + 1, "grpc_tls": BASE_PORT + 3}
@@ -89,7 +91,9 @@ class Cluster:
             "ports": ports,
             "ui_config": {"enabled": True},
             "join_token_file": str(self.folder / f"keys/{role}.token"),
-            "retry_join": [f"127.0.0.{number + 1}:{ports['server']}" for number in range(self.setting.servers)],
+            "retry_join": [
+                f"{self.setting.subnet}.{number + 1}:{ports['server']}" for number in range(self.setting.servers)
+            ],
         }
         if role == "server":
             config |= {"server": True, "bootstrap_expect": self.setting.servers}

@@ -1,0 +1,53 @@
+# takes: 15 s
+"""Follows docs/guides/datacenters.md."""
+
+import re
+
+import pages
+from datacenters import LINK_WARNINGS, Datacenter, running
+from harness import ROOT, SERAI, run
+from terminal import Terminal
+
+PAGE = pages.read("docs/guides/datacenters.md")
+LOCAL = ROOT / "cluster/local"
+
+
+def test_a_pair_on_one_machine(folder):
+    home = folder / "cluster"
+    variables = {"SERAI": SERAI, "SERAI_CLUSTER_DIR": str(home)}
+    up = [LOCAL, "up", "--servers", 1, "--agents", 1, "--datacenters", 2, "--acl"]
+    assert "--datacenters 2" in run(*PAGE.span("make up").split(), "--dry-run", "-C", ROOT).stdout
+    try:
+        table = run(*up, env=variables).stdout
+        assert re.search(r"(?m)^agent-1\.dc2 +agent +127\.0\.1\.11:", table) and table.count(" leader ") == 2
+        run(LOCAL, "kill", "server-1.dc2", env=variables)
+        assert re.search(r"(?m)^server-1\.dc2 .*down", run(LOCAL, "status", env=variables).stdout)
+        run(*up, env=variables)
+        with Terminal(folder, {"CONSUL_HTTP_TOKEN_FILE": f"{home}/keys/management.token"}) as terminal:
+            terminal.follow(PAGE.block("serai catalog datacenters"))
+    finally:
+        run(LOCAL, "down", env=variables)
+    assert not home.exists()
+
+
+def test_two_clusters_join_share_a_token_and_part(folder):
+    with (
+        running(Datacenter(folder, 1, agents=1), Datacenter(folder, 2, agents=1)) as (first, second),
+        Terminal.at(first.agent(), folder / "first") as at_first,
+        Terminal.at(second.agent(), folder / "second") as at_second,
+    ):
+        at_first.follow(PAGE.block("serai datacenter token"))
+        (at_first.folder / "dc2.token").rename(at_second.folder / "dc2.token")
+        assert "dc1" in at_second.run(PAGE.block("serai datacenter join").code)
+        first.reaches(second)
+
+        secret = first.token(services=["web"]).secret
+        for terminal in (at_first, at_second):
+            terminal.run(f"SECRET={secret}")
+        at_second.follow(PAGE.block("serai acl token create"))
+        assert second.agent().host in at_first.run(PAGE.block("serai catalog nodes").code)
+
+        for one in (first, second):
+            one.expect(LINK_WARNINGS)
+        at_second.run(PAGE.span("serai datacenter leave"))
+        first.sees(second, None)
