@@ -103,7 +103,9 @@ extension HTTPAPI {
 /// Gives a request the token that may leave this datacenter, and no more time than its agent waits.
 private final class FarRequest: HTTPForwarder {
     static let tokenHeader: String = "X-Consul-Token"
-    static let headers: [String] = [FarRequest.tokenHeader, "Accept", ForwardedHeader.client, ForwardedHeader.parts]
+    static let headers: [String] = [
+        FarRequest.tokenHeader, "Accept", "X-Forwarded-For", ForwardedHeader.client, ForwardedHeader.parts,
+    ]
 
     private let link: any HTTPForwarder
     private let caller: [PeerHeader]

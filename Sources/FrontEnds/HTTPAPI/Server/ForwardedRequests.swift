@@ -278,7 +278,11 @@ extension HTTPAPI {
         do {
             while var piece = try await stream.next() {
                 if body.readableBytes + piece.readableBytes > self.settings.maximumForwardedBody.rawValue {
-                    var error = APIError(413, "the body is too large for a client agent: send the request to a server")
+                    var error = APIError(
+                        413,
+                        self.forwarder == nil
+                            ? "the body is too large for a link: send the request to a server of that datacenter"
+                            : "the body is too large for a client agent: send the request to a server")
                     error.closes = true
                     throw error
                 }
