@@ -86,7 +86,7 @@ extension Server {
                 hasLeader: { loop.published.withLock { $0.leaderStanding.isLed } })
             let pool = try PeerPool(
                 security: security, local: Self.localPeer(settings, generations, identities),
-                group: settings.clusterLoops ?? group,
+                group: settings.raftLoop ?? group,
                 clientGroup: group,
                 settings: settings.transport,
                 logger: logger,
@@ -141,7 +141,7 @@ extension Server {
                 address: self.settings.bindAddress, port: self.settings.serverPort, security: self.security,
                 local: Self.localPeer(self.settings, self.generations, self.identities),
                 handler: ServerPeerHandler(server: self, services: services), links: services.links?.door,
-                group: self.settings.clusterLoops ?? group, clientGroup: group,
+                group: self.settings.clusterLoops ?? group, clientGroup: group, serverGroup: self.settings.raftLoop,
                 settings: self.settings.transport, logger: self.logger)
             self.life.withLock { $0.listener = listener }
         } catch {

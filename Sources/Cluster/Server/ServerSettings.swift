@@ -53,6 +53,8 @@ public struct ServerSettings: Sendable {
     public var transport = TransportSettings()
     /// The event loops of the cluster's own connections. Nil to share those of clients.
     public var clusterLoops: (any EventLoopGroup)?
+    /// The same for those between servers.
+    public var raftLoop: (any EventLoopGroup)?
     /// Ends the process after an error that no server may continue from. The text is the reason.
     public var fatal: @Sendable (String) -> Void
     /// Asks the owner of this server to stop it and to start a new one. It must return at once.

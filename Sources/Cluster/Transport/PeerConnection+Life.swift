@@ -68,7 +68,7 @@ extension PeerConnection {
             let (contexts, peer, verification) = self.surroundings.security.handshake(link: self.surroundings.link)
             let tls = try NIOSSLClientHandler(
                 context: self.surroundings.link == nil ? contexts.client : contexts.link ?? contexts.client,
-                serverHostname: self.surroundings.serverName,
+                serverHostname: self.surroundings.serverName?.rawValue,
                 customVerificationCallback: verification)
             try channel.pipeline.syncOperations.addHandlers(
                 tls, InitiatorHandler(self, attempt: attempt, verified: peer))

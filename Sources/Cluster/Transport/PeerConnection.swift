@@ -20,7 +20,7 @@ public final class PeerConnection: Sendable {
         let settings: TransportSettings
         let logger: Logger
         var events: @Sendable (PeerEvent) -> Void
-        var serverName: String?
+        var serverName: LoopTransfer.Kind?
         /// Nil for the servers of the own cluster.
         var link: LinkTrust?
         /// Outlives the connections, so that a reopened connection does not repeat log lines.

@@ -25,10 +25,11 @@ public final class PeerListener: Sendable {
 
     /// Listens on the IP address `address` (`0.0.0.0` or `::` for all addresses of this machine). Port 0 selects a free port.
     /// - Parameter clientGroup: for the connections of clients' calls. Nil for `group`.
+    /// - Parameter serverGroup: for the other connections of servers. Nil for `group`.
     public static func start(
         address: String, port: Int, security: TransportSecurity, local: LocalPeer, handler: any PeerHandler,
         links: (any LinkHandler)? = nil,
-        group: any EventLoopGroup, clientGroup: (any EventLoopGroup)? = nil,
+        group: any EventLoopGroup, clientGroup: (any EventLoopGroup)? = nil, serverGroup: (any EventLoopGroup)? = nil,
         settings: TransportSettings = TransportSettings(), logger: Logger
     ) async throws(TransportError) -> PeerListener {
         if let complaint = settings.complaint { throw .invalidSetting(complaint) }
@@ -38,11 +39,13 @@ public final class PeerListener: Sendable {
             security: security, local: local, handler: handler, links: links, settings: settings, logger: logger,
             registry: accepted,
             replyBudget: ReplyQueue.Budget(limit: settings.replyQueueBytes.rawValue))
+        var groups: LoopTransfer.Groups = [:]
+        (groups[.clients], groups[.servers]) = (clientGroup, serverGroup)
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { FileReserve.nodes.protect($0) { logger.warning("RPC is \($0)") } }
-            .childChannelInitializer { Self.prepare($0, surroundings, clientGroup) }
+            .childChannelInitializer { [groups] in Self.prepare($0, surroundings, groups) }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
             .childChannelOption(.writeBufferWaterMark, value: .peer)
@@ -57,7 +60,7 @@ public final class PeerListener: Sendable {
     }
 
     private static func prepare(
-        _ channel: any Channel, _ surroundings: AcceptorHandler.Surroundings, _ clientGroup: (any EventLoopGroup)?
+        _ channel: any Channel, _ surroundings: AcceptorHandler.Surroundings, _ groups: LoopTransfer.Groups
     ) -> EventLoopFuture<Void> {
         channel.eventLoop.makeCompletedFuture {
             guard let number = surroundings.registry.add(channel) else {
@@ -74,12 +77,12 @@ public final class PeerListener: Sendable {
                 acceptsLinks: surroundings.links != nil)
             let tls = NIOSSLServerHandler(context: contexts.server, customVerificationCallback: verification)
             let acceptor = AcceptorHandler(surroundings, verified: peer, number: number)
-            if let clientGroup {
-                let transfer = LoopTransfer(to: clientGroup) {
+            if !groups.isEmpty {
+                let transfer = LoopTransfer(to: groups) {
                     acceptor.ended()
                     surroundings.registry.remove(number)
                 } prepare: {
-                    Self.prepare($0, surroundings, nil)
+                    Self.prepare($0, surroundings, [:])
                 }
                 try channel.pipeline.syncOperations.addHandler(transfer)
             }

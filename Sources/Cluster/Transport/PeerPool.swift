@@ -37,7 +37,8 @@ public final class PeerPool: Sendable {
         self.group = group
         self.clientGroup = clientGroup ?? group
         self.surroundings = PeerConnection.Surroundings(
-            security: security, local: local, settings: settings, logger: logger, events: events)
+            security: security, local: local, settings: settings, logger: logger, events: events,
+            serverName: security.identity.role == .server ? .servers : nil)
     }
 
     private init(_ surroundings: PeerConnection.Surroundings, on group: any EventLoopGroup) {
@@ -49,7 +50,7 @@ public final class PeerPool: Sendable {
         let own: PeerConnection.Surroundings = self.surroundings
         let surroundings = PeerConnection.Surroundings(
             security: own.security, local: LocalPeer(featureLevel: own.local.featureLevel), settings: own.settings,
-            logger: own.logger, events: { _ in }, serverName: LoopTransfer.serverName, link: trust)
+            logger: own.logger, events: { _ in }, serverName: .clients, link: trust)
         return PeerPool(surroundings, on: self.clientGroup)
     }
 
@@ -98,7 +99,7 @@ public final class PeerPool: Sendable {
         if let known = self.state.withLockedValue({ $0.forClients[address] }) { return known }
         var surroundings: PeerConnection.Surroundings = self.surroundings
         surroundings.events = { _ in }
-        surroundings.serverName = LoopTransfer.serverName
+        surroundings.serverName = .clients
         let limit: Int = surroundings.settings.poolConnectionsMax
         let fresh = PeerConnection(try PeerAddress(address), on: self.clientGroup.next(), surroundings)
         let result: Result<PeerConnection, TransportError> = self.state.withLockedValue { state in

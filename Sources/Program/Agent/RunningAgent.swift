@@ -30,6 +30,7 @@ public final class RunningAgent: Sendable {
         if configuration.server {
             var settings: ServerSettings = Self.serverSettings(configuration, token, fatal) { end(.restart) }
             settings.clusterLoops = clusterLoops
+            settings.raftLoop = ClusterLoops.ofRaft
             role = .server(try await Server.open(settings, group: group, logger: logger))
         } else {
             var settings: AgentLinkSettings = Self.linkSettings(configuration, token, fatal, logger)

@@ -1,6 +1,9 @@
 import Certificates
 import FoundationEssentials
+import Glibc
 import NIOConcurrencyHelpers
+import NIOCore
+import NIOPosix
 import Protocol
 import Testing
 import Transport
@@ -42,6 +45,28 @@ import Units
         await server.stop()
         try await eventually("the connection ends") { server.handler.seen.down.count == 1 }
         client.pool.shutdown()
+    }
+
+    @Test func raftMessagesPassWhileTheLoopOfAgentsIsBusy() async throws {
+        let (cluster, handler, agents) = (
+            try TestCluster(), Recorder(), MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        )
+        let listener = try await PeerListener.start(
+            address: "127.0.0.1", port: 0, security: TransportSecurity(cluster.credentials(.server, "server-1", 1)),
+            local: LocalPeer(featureLevel: 3), handler: handler, group: agents, serverGroup: clientLoop,
+            settings: patient, logger: silent)
+        let client = try TestClient(cluster)
+        let connection = try client.pool.connection(to: "127.0.0.1:\(listener.port)")
+        #expect(await callFailure(connection) == nil)
+        let passed = try await agents.next().submit {
+            connection.send(raft: heartbeat(from: 2, to: 1))
+            for _ in 0..<6000 where handler.seen.raft.isEmpty { usleep(5000) }
+            return !handler.seen.raft.isEmpty
+        }.get()
+        #expect(passed)
+        client.pool.shutdown()
+        await listener.shutdown()
+        try await agents.shutdownGracefully()
     }
 
     @Test func theConnectionOfClientsLastsOnlyWhileItHasCalls() async throws {

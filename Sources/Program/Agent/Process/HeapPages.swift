@@ -27,6 +27,7 @@ enum HeapPages {
             roundsLeft -= 1
             await self.flush(MultiThreadedEventLoopGroup.singleton)
             await self.flush(isServer ? ClusterLoops.ofServer : ClusterLoops.ofAgent)
+            if isServer { await self.flush(ClusterLoops.ofRaft) }
             for _ in 0..<NIOThreadPool.singleton.numberOfThreads {
                 try? await NIOThreadPool.singleton.runIfActive { allocator_flush_thread_cache() }
                 // This is one of Swift's own threads.

@@ -245,6 +245,7 @@ extension RunningAgent {
     /// - Parameter groups: the event loops that serve this agent's connections.
     public func questions(_ groups: any EventLoopGroup...) -> ServiceManager.Questions {
         let (role, local) = (self.node.role, self.assembly.local)
+        let groups: [any EventLoopGroup] = groups + (role.server == nil ? [] : [ClusterLoops.ofRaft])
         return ServiceManager.Questions(
             look: {
                 for loop in groups.flatMap({ $0.makeIterator() }) { try? await loop.submit {}.get() }
