@@ -23,7 +23,11 @@ extension DatacenterLinks: DatacenterAPI {
             let (link, reach, now): (Link, Reachability, Instant) = (contact.link, contact.reach, SystemClock.now())
             var status = DatacenterStatus(
                 link.name, link.isSuspended ? .suspended : reach.state(at: now), isPrimary: link.isPrimary)
-            status.servers = reach.best?.own.servers ?? link.servers
+            // Only the stored addresses outlast a restart.
+            let alive: [String] = reach.best?.own.servers.filter(\.isAlive).map(\.id) ?? []
+            status.servers = link.servers.map {
+                DatacenterStatus.Server(name: $0.name, id: $0.id, address: $0.address, isAlive: alive.contains($0.id))
+            }
             status.roundTripMs = reach.roundTrip.map { Double($0.rawValue / 1000) / 1000 }
             status.lastContactMs = reach.lastContact.map { now.since($0).rawValue / 1_000_000 }
             status.lastError =

@@ -319,6 +319,14 @@ def test_metrics_and_the_doctor_show_a_working_link(home):
     assert not [one for one in doctor.ask(home.agent())["Findings"] if "dc2" in str(one["Subjects"])]
 
 
+@pytest.mark.parametrize("mode", ["", "&stale", "&cached", "&consistent"])
+def test_a_token_need_not_exist_at_home(home, far, mode):
+    token = far.token(CATALOG)
+    for node in home.nodes:
+        for path in ("catalog/services", "catalog/service/web", "health/service/web"):
+            assert "only-dc2" in node.ask(f"/v1/{path}?dc=dc2{mode}", token=token).text
+
+
 def test_prometheus_finds_the_services_of_the_other_datacenter(home, far, folder):
     agent, token = home.agent(), far.token(CATALOG)
     catalog = {"server": agent.url.removeprefix("http://"), "datacenter": "dc2", "token": token.secret}

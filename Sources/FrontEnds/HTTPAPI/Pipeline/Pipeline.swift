@@ -89,7 +89,9 @@ extension HTTPAPI {
         try request.checkCacheControl(for: route)
         if let forwarder = self.forwarder(for: route) {
             // `?cached` must work without servers, also during a migration.
-            guard route.view != nil, request.asksForView, !self.isRelayed(route) || request.query.has("cached") else {
+            guard route.view != nil, request.asksForView, self.isThisDatacenter(request.query["dc"]),
+                !self.isRelayed(route) || request.query.has("cached")
+            else {
                 try self.checkRates(request)
                 return .forward(forwarder)
             }

@@ -119,7 +119,7 @@ extension HTTPAPI {
     }
 
     private func topic(for request: APIRequest, _ route: Route) -> ViewTopic? {
-        guard request.asksForView, self.isThisDatacenter(request.query["dc"]) else { return nil }
+        guard request.asksForView else { return nil }
         guard let topic = route.view?(request), self.cluster.offersView(of: topic, to: request.caller) else {
             return nil
         }
