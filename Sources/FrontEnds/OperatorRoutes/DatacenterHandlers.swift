@@ -10,13 +10,20 @@ enum DatacenterHandlers {
         let write: RouteNeed = .single(.write, .operator)
         return [
             Route(.get, "/v1/operator/datacenters", Self.list, of: .operator, needs: .single(.read, .operator)),
-            Route(.put, "/v1/operator/datacenter/token", Self.token, of: .operator, needs: write),
-            Route(.put, "/v1/operator/datacenter/join", Self.join, of: .operator, needs: write, traits: .asksProvider),
+            Route(.put, "/v1/operator/datacenter/token", Self.token, of: .operator, needs: .byContent),
+            Route(
+                .put, "/v1/operator/datacenter/join", Self.join, of: .operator, needs: .byContent, traits: .asksProvider
+            ),
             Route(
                 .put, "/v1/operator/datacenter/leave", Self.leave, of: .operator, needs: write, traits: .asksProvider),
-            Route(.put, "/v1/operator/datacenter/link/*", Self.resume, of: .operator, needs: write),
+            Route(.put, "/v1/operator/datacenter/link/*", Self.resume, of: .operator, needs: .byContent),
             Route(.delete, "/v1/operator/datacenter/link/*", Self.remove, of: .operator, needs: write),
         ]
+    }
+
+    private static func requireRightsToLink(_ request: APIRequest) throws(APIError) {
+        try request.require(.write(.operator))
+        try request.require(.write(.acl))
     }
 
     private static func links(_ api: HTTPAPI) throws(APIError) -> any DatacenterAPI {
@@ -40,7 +47,7 @@ enum DatacenterHandlers {
     }
 
     private static func token(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        try request.require(.write(.acl))
+        try self.requireRightsToLink(request)
         let (links, store): (any DatacenterAPI, DocumentStore) = (try self.links(api), try api.documents(for: request))
         let (name, time, addresses): (String, Nanoseconds?, [String]) = try request.decode { json throws(JSONError) in
             let fields = try JSONFields(json, type: "DatacenterToken")
@@ -57,7 +64,7 @@ enum DatacenterHandlers {
     }
 
     private static func join(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        try request.require(.write(.acl))
+        try self.requireRightsToLink(request)
         _ = try self.links(api)
         let (token, addresses): (Secret, [String]) = try request.decode { json throws(JSONError) in
             let fields = try JSONFields(json, type: "DatacenterJoin")
@@ -77,7 +84,7 @@ enum DatacenterHandlers {
     }
 
     private static func resume(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        try request.require(.write(.acl))
+        try self.requireRightsToLink(request)
         return try await self.change(api, request) { links, store throws(ClusterError) in
             try await links.resume(request.restText.asciiLowercased, store)
         }
