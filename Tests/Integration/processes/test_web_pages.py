@@ -186,6 +186,9 @@ def test_go_to_finds_nodes_and_keys_by_keyboard(browser, cluster):
 
 
 def test_the_pages_have_no_barriers_on_a_narrow_screen(browser, cluster):
+    # The journal names 100 keys in a second. It only counts the last of these, so no link can lead to it.
+    time.sleep(1.1)
+    cluster.any_server().put("/v1/txn", [{"KV": {"Verb": "set", "Key": f"burst/{number}"}} for number in range(101)])
     browser.expect(MISSING_KEY)
     token = cluster.token(READER + 'key_prefix "" { policy = "write" }\noperator = "read"')
     page = Interface(browser, cluster.any_server(), "kv", token, width=360)

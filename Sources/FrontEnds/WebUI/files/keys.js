@@ -115,7 +115,7 @@ export function open(main, signal, { name = '', section }) {
         h('thead', {}, h('tr', {}, h('th', { scope: 'col' }, 'When'), h('th', { scope: 'col' }, 'What'))),
         h('tbody', {}, grouped(changes).map(({ row, keys, folder }) => h('tr', { key: String(row.ID) },
           h('td', { title: new Date(row.Time).toISOString() }, clock(new Date(row.Time)), h('small', {}, age(new Date(row.Time)))),
-          h('td', {}, keys > 1 ? [`${count(keys)} keys`, folder && [' in ', h('a', { href: toKey(folder) }, folder.slice(name.length) || folder)]]
+          h('td', {}, keys > 1 || !row.Name ? [many(keys, 'key'), folder && [' in ', h('a', { href: toKey(folder) }, folder.slice(name.length) || folder)]]
             : h('a', { href: toKey(row.Name) }, row.Name.slice(name.length) || row.Name),
           ` ${row.Action}`, who(row) && h('span', { class: 'dim' }, ` by ${who(row)}`))))))
         : h('p', { class: 'dim' }, 'Nothing within the time of the journal.')))
