@@ -27,6 +27,12 @@ import Testing
         #expect(Simulation.run(seed: 98_000_908, level: 4).outcome == .pass)
     }
 
+    /// Two disks go back to before the third server joined. That one has revoked the leader's only follower.
+    @Test(arguments: [101_000_132, 101_000_498] as [UInt64])
+    func aSuccessorRejoinsAQuorumThatNeedsARevokedFollower(seed: UInt64) {
+        #expect(Simulation.run(seed: seed, level: 4).outcome == .pass)
+    }
+
     /// The cluster shrinks to one voter, whose disk then goes back.
     @Test func aSingleServerLeadsNoTermTwice() {
         #expect(["pass", "vacuous"].contains(Simulation.run(seed: 97_000_004, level: 4).outcome.name))

@@ -47,17 +47,8 @@ struct ConflictHealer<Ports: MemberPorts>: RepeatedJob {
 
     /// Asks only the leader, because this server may have removed its followers, or may not know them.
     private func hasQuorum(_ leader: NodeID) async -> Bool {
-        guard let address = self.server.address(of: leader),
-            let status = await self.server.send(.with { $0.raftAdmin.kind = .list }, to: address, timeout: .seconds(3))?
-                .raftStatus,
-            status.leader == leader.rawValue, status.commit > 0, !status.configuration.joint
-        else { return false }
-        let voters: [ServerHealth] = ServerHealth.all(status).filter(\.isVoter)
-        let following: Int = voters.count {
-            $0.member.id != self.server.nodeID.rawValue && $0.lastContact < .milliseconds(500) && !$0.isQuarantined
-                && $0.lastIndex >= status.commit
-        }
-        return 2 * following > voters.count
+        guard let address = self.server.address(of: leader) else { return false }
+        return await self.server.quorum(following: leader, at: address) != nil
     }
 
     /// This server never hears a leader that it has revoked. A quorum has stored that revocation. So it was undone or lost, if half of

@@ -13,7 +13,7 @@ struct ReplacementFinder<Ports: MemberPorts>: RepeatedJob {
 
     func work() async throws {
         guard self.server.isRunning, self.server.leader == nil,
-            let leader = await self.server.surveyAll().leaderWithQuorum, let twin = self.twin(under: leader)
+            let leader = await self.findLeader(), let twin = self.twin(under: leader)
         else { return }
         // The twin may also be this server's predecessor. Then the others have gone back to before the replacement.
         let own: PeerRaftStatus = await self.server.statusHere()
@@ -25,6 +25,36 @@ struct ReplacementFinder<Ports: MemberPorts>: RepeatedJob {
         try await self.server.rejoin(losing: self.server.conflict?.entries ?? (isLater ? entries : nil))
         self.server.logger.notice(
             "this server was replaced by one with the same name and address, which no longer runs")
+    }
+
+    /// This server can't ask a follower that it has revoked, so the leader answers for it. Old images on other machines must not
+    /// take a real server with them. So that counts only if the leader's side has displaced a quorum of this server's own voters.
+    private func findLeader() async -> Survivor? {
+        let survey: Survey = await self.server.surveyAll()
+        if let leader = survey.leaderWithQuorum { return leader }
+        guard let leader = survey.servers.first(where: { $0.leader == $0.id }), self.twin(under: leader) != nil
+        else { return nil }
+        let side: [Survivor.Peer] = leader.members.filter { (member: Survivor.Peer) -> Bool in
+            if let answer = survey.servers.first(where: { $0.place == member.address }) {
+                return answer.id == member.id && answer.leader == leader.id
+            }
+            return member.address != self.server.ownAddress && self.server.hasRevoked(NodeID(member.id))
+        }
+        guard self.displacesQuorum(side),
+            let following = await self.server.quorum(following: NodeID(leader.id), at: leader.place),
+            self.displacesQuorum(side.filter({ following.contains($0.id) })), self.server.leader == nil
+        else { return nil }
+        return leader
+    }
+
+    /// True if these servers have the names and addresses of a quorum of this server's voters.
+    private func displacesQuorum(_ servers: [Survivor.Peer]) -> Bool {
+        func isDisplaced(_ voter: Member) -> Bool {
+            servers.contains { $0.name == voter.name && $0.address == voter.address }
+        }
+        func hasQuorum(_ voters: [Member]) -> Bool { 2 * voters.count(where: isDisplaced) > voters.count }
+        let own: Configuration = self.server.currentConfiguration
+        return hasQuorum(own.voters) && hasQuorum(own.outgoing ?? own.voters)
     }
 
     /// The member that has this server's name and address in its place.

@@ -60,6 +60,21 @@ extension MemberPorts {
         return all == known ? survey : await self.survey(of: all.sorted())
     }
 
+    /// The ids of the other voters that keep up with a leader by its own account, including its own. Nil if they are no quorum.
+    func quorum(following leader: NodeID, at address: String) async -> [UInt64]? {
+        let request: PeerRequest = .with { $0.raftAdmin.kind = .list }
+        guard let status = await self.send(request, to: address, timeout: .seconds(3))?.raftStatus,
+            status.leader == leader.rawValue, status.commit > 0, !status.configuration.joint
+        else { return nil }
+        let voters: [ServerHealth] = ServerHealth.all(status).filter(\.isVoter)
+        let following: [ServerHealth] = voters.filter {
+            $0.member.id != self.nodeID.rawValue && $0.lastContact < .milliseconds(500) && !$0.isQuarantined
+                && $0.lastIndex >= status.commit
+        }
+        guard 2 * following.count > voters.count else { return nil }
+        return following.map { $0.member.id }
+    }
+
     func statusOfOthers(_ question: PeerStatus, timeout: Nanoseconds) async -> [(
         member: Member, status: PeerStatusAnswer
     )] {
