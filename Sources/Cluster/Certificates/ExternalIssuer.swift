@@ -40,15 +40,18 @@ public struct ExternalIssuer: Sendable, Equatable {
     /// No certificate below this CA is of use after this time.
     public var end: UnixSeconds { self.chain.map(\.notAfter).min() ?? UnixSeconds(0) }
 
+    /// The certificates between one that this CA has signed and the root, in PEM.
+    public var path: String { self.chain.dropLast().map(\.pem).joined() }
+
     /// True if the first certificate of the PEM text has the name and the key of this CA.
     public func isShown(by pem: String) -> Bool {
         (try? MeshCertificate(pem: pem))?.isSameAuthority(as: self.chain[0]) ?? false
     }
 }
 
-/// A new key for the mesh's intermediate, until Vault has signed it.
+/// A new key for the mesh's intermediate, until Vault or the primary datacenter has signed it.
 public struct IntermediateRequest: Sendable {
-    private let key: PrivateKey
+    let key: PrivateKey
     public let name: String
     /// A PKCS #10 request.
     public let pem: String

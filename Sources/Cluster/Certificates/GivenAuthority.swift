@@ -92,7 +92,7 @@ struct GivenAuthority {
         return root
     }
 
-    private static func chain(_ pem: String, to root: MeshCertificate) throws(CertificatesError) -> [MeshCertificate] {
+    static func chain(_ pem: String, to root: MeshCertificate) throws(CertificatesError) -> [MeshCertificate] {
         let chain = try Self.certificates(pem, "IntermediateCert")
         guard chain.count <= 4 else { throw .invalidSetting("IntermediateCert: more than 4 certificates") }
         for (position, certificate) in chain.enumerated() {

@@ -8,7 +8,7 @@ import FoundationEssentials
 /// one, the old root also signs the new root's key. The old root stays trusted until no leaf under it can be valid any
 /// more. So services can verify each other at all times, whichever roots they know.
 public struct MeshAuthority: Sendable {
-    public private(set) var state: MeshAuthorityState
+    public internal(set) var state: MeshAuthorityState
     private let sealer: Sealer
     /// False once the state has roots whose create index is not known yet.
     private var isAsStored = true
@@ -105,7 +105,7 @@ public struct MeshAuthority: Sendable {
     }
 
     /// Nil when the cluster does not have the active root's key.
-    private func openRoot() throws(CertificatesError) -> MeshSigningPair? {
+    func openRoot() throws(CertificatesError) -> MeshSigningPair? {
         guard let sealedKey = self.state.roots[0].sealedKey else { return nil }
         return try self.open(self.state.roots[0].certificate, sealedKey)
     }
@@ -234,6 +234,9 @@ public struct MeshAuthority: Sendable {
         } else if let old = try self.openRoot(), (old.certificate.depth ?? 0) > made.signer.certificates.count {
             // The old root's path length allows the new root and the intermediates below it.
             made.root.crossCertificate = try old.crossSign(new, trustDomain: self.state.trustDomain).pem
+        } else if self.state.isDelegated, self.signerAllows(authorities: 1 + made.signer.certificates.count) {
+            let cross: MeshCertificate = try self.issuer().signer.crossSign(new, trustDomain: self.state.trustDomain)
+            made.root.crossCertificate = cross.pem + self.state.signer.certificates.joined()
         } else if !withoutCrossSigning {
             throw .invalidSetting(Self.withoutCrossCertificate(""))
         }
@@ -306,11 +309,28 @@ public struct MeshAuthority: Sendable {
     /// Performs the periodic work. It removes old roots, renews the intermediate after half of its life, and replaces a root of
     /// the CA's own making when a tenth of its life is left. It also replaces what it has made while the clock was ahead.
     /// An empty result means that there is nothing to store.
-    public mutating func maintain(at index: UInt64, now: UnixSeconds) throws(CertificatesError) -> Changes {
+    ///
+    /// A secondary datacenter must not call it: a delegated CA gets a root of its own here.
+    /// - Parameter members: the other datacenters. An old root stays until each of them has left it.
+    public mutating func maintain(
+        at index: UInt64, now: UnixSeconds, members: [String] = []
+    ) throws(CertificatesError) -> Changes {
         var next = self
         var changes: Changes = []
         // This throws for the CA of another cluster, also if it has no key of a root.
         _ = try self.issuer()
+        if next.state.isDelegated {
+            try next.rotate(
+                to: GivenAuthority(kind: .nothing(nil), mark: next.state.given), withoutCrossSigning: true, now: now)
+            for (position, root) in next.state.roots.enumerated().dropFirst() {
+                next.state.roots[position].keptUntil = now.adding(seconds: 2 * root.longestLeaf).rawValue
+            }
+            changes.append("a new root was created, because this datacenter has no primary any more")
+            if next.state.roots[0].crossCertificate.isEmpty {
+                changes.append(
+                    "\(Self.unsignedRoot) (path length): other datacenters trust it once they follow this one")
+            }
+        }
         for position in next.state.roots.indices.dropFirst() where next.state.roots[position].keptUntil == nil {
             let root: MeshAuthorityState.Root = next.state.roots[position]
             guard try MeshCertificate(pem: root.certificate).notBefore <= now else { continue }
@@ -318,7 +338,7 @@ public struct MeshAuthority: Sendable {
             changes.append("an old root is valid by this clock now, and stays for twice the life of a leaf")
         }
         let before = next.state.roots.count
-        next.state.roots.removeAll { ($0.keptUntil ?? .max) <= now.rawValue }
+        next.state.roots.removeAll { ($0.keptUntil ?? .max) <= now.rawValue && $0.isLeft(by: members) }
         if next.state.roots.count < before {
             next.state.endPath()
             changes.append("\(before - next.state.roots.count) old root(s) removed: no valid certificate needs them")
@@ -370,7 +390,7 @@ public struct MeshAuthority: Sendable {
 
 extension MeshAuthorityState {
     /// Sets the create index of roots that were new at the previous change.
-    fileprivate mutating func noteIndex(_ index: UInt64) {
+    mutating func noteIndex(_ index: UInt64) {
         for position in self.roots.indices where self.roots[position].createIndex == 0 {
             self.roots[position].createIndex = index
         }

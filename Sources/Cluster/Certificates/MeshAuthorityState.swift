@@ -5,6 +5,8 @@ import FoundationEssentials
 public struct MeshAuthorityState: Sendable, Equatable, Codable {
     public static let kind = "connect-ca"
     public static let name = "state"
+    /// At a secondary datacenter, the document with the `sharedPart` of the primary's state.
+    public static let primaryName: String = "primary"
     /// The feature level that a root in Vault needs. An older leader would drop the settings of Vault from the document.
     public static let vaultLevel: UInt32 = 5
 
@@ -26,6 +28,8 @@ public struct MeshAuthorityState: Sendable, Equatable, Codable {
     public var isInVault: Bool { self.signer.renewAt != nil }
     /// When half of the life of an intermediate from Vault is over. Nil for the built-in CA.
     public var vaultRenewal: UnixSeconds? { self.signer.renewAt.map { UnixSeconds($0) } }
+    /// Whether the roots are those of a primary datacenter.
+    public var isDelegated: Bool { self.signer.renewAtPrimary != nil }
     /// Whether an operator has chosen anything, in the API or by keys and certificates in the files.
     public var isChosen: Bool { self.sealedConfig != nil || self.given != Given() }
 
@@ -51,6 +55,8 @@ public struct MeshAuthorityState: Sendable, Equatable, Codable {
         var longestLeaf: Int64
         /// 0 until the next change of the document, because the index is not known earlier.
         var createIndex: UInt64 = 0
+        /// The secondary datacenters that have said that they sign under a newer root.
+        var leftBy: [String]?
     }
 
     struct Signer: Sendable, Equatable, Codable {
@@ -59,13 +65,17 @@ public struct MeshAuthorityState: Sendable, Equatable, Codable {
         var sealedKey: Data
         /// The time of renewal. It is only set if Vault has signed the certificate.
         var renewAt: Int64?
+        /// The time at which a secondary datacenter asks for the next certificate.
+        var renewAtPrimary: Int64?
     }
 
     /// The body of the document. Equal states give equal text.
-    public var json: [UInt8] {
+    public var json: [UInt8] { Self.sorted(self) }
+
+    static func sorted(_ value: some Encodable) -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
-        return (try? encoder.encode(self)).map { [UInt8]($0) } ?? []
+        return (try? encoder.encode(value)).map { [UInt8]($0) } ?? []
     }
 
     public init(json: [UInt8]) throws(CertificatesError) {

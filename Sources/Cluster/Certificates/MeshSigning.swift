@@ -55,13 +55,19 @@ struct MeshSigningPair: Sendable {
         trustDomain: String, life: Int64, now: UnixSeconds
     ) throws(CertificatesError) -> MeshSigningPair {
         let key = PrivateKey.generate()
+        return try MeshSigningPair(
+            self.intermediate(for: key.publicKey, pathLength: 0, trustDomain: trustDomain, life: life, now: now), key)
+    }
+
+    func intermediate(
+        for key: PublicKey, pathLength: Int?, trustDomain: String, life: Int64, now: UnixSeconds
+    ) throws(CertificatesError) -> MeshCertificate {
         let extensions = try rethrowing({ .malformedCertificate($0) }) {
-            try Self.authority(trustDomain, pathLength: 0)
+            try Self.authority(trustDomain, pathLength: pathLength)
         }
-        let certificate = try self.issue(
-            key.publicKey, subject: Self.name("Serai mesh intermediate", key.publicKey),
+        return try self.issue(
+            key, subject: Self.name("Serai mesh intermediate", key),
             from: now.adding(seconds: -MeshAuthoritySettings.backdating), until: now.adding(seconds: life), extensions)
-        return try MeshSigningPair(certificate, key)
     }
 
     /// Signs another root's name and key. Peers that trust only this root can then verify leaves under the other one.

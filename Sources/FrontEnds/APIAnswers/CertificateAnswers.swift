@@ -70,6 +70,8 @@ public struct AuthorityStatus: Codable, Sendable {
     public var VaultRenewal: String
     public var VaultFailsSince: String
     public var VaultError: String
+    /// Only while a secondary datacenter can't follow the primary's CA.
+    public var PrimaryError: String?
 
     public init(_ authority: MeshAuthority?, failsSince: UnixSeconds?, reason: String, now: UnixSeconds) {
         self.Provider = authority?.state.isInVault ?? (failsSince != nil) ? "vault" : "consul"

@@ -144,7 +144,10 @@ struct AuthorityHandlers {
         let authority = (try? service.authority(in: registry))?.authority
         let trouble = VaultTrouble(in: registry)
         let reason: String = request.caller.permits(.read(.operator)) ? trouble?.reason ?? "" : ""
-        let status = AuthorityStatus(authority, failsSince: trouble?.since, reason: reason, now: service.clock())
+        var status = AuthorityStatus(authority, failsSince: trouble?.since, reason: reason, now: service.clock())
+        status.PrimaryError = MeshAuthorityService.troubleWithPrimary(in: registry).map {
+            request.caller.permits(.read(.operator)) ? $0 : "a token with operator:read sees the reason"
+        }
         return .json(request, encoding: status)
     }
 

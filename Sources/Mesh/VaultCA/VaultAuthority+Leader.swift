@@ -76,6 +76,13 @@ extension VaultAuthority {
     /// - Returns: the seconds until the next look.
     private func tend(_ watch: inout Watch) async throws(ClusterError) -> Int64 {
         let stored = try await self.stored()
+        if self.service.isSecondary {
+            if self.own != nil, !exchange(&watch.hasRemarked, with: true) {
+                self.service.logger.notice(
+                    "connect.ca_config has no effect: the primary datacenter has the mesh's root")
+            }
+            return Self.interval
+        }
         if let stored, let settings = self.settings(of: stored.authority) {
             if let own = self.own?.settings, own.address != settings.address || own.root != settings.root {
                 self.remark(&watch)

@@ -132,6 +132,28 @@ public final class VaultAuthority: Sendable {
         }
     }
 
+    // MARK: - Requests of secondary datacenters
+
+    /// Answers a `MemberRequest`, wherever the root is.
+    public func answer(_ body: [UInt8], from member: String) async throws(ClusterError) -> [UInt8] {
+        try await self.service.answer(body, from: member, inVault: self.sign)
+    }
+
+    private func sign(_ wanted: MemberRequest, by authority: MeshAuthority) async throws(ClusterError) -> String {
+        guard let settings = self.settings(of: authority), let issuer = authority.vaultIssuer else {
+            throw .refused(.failed, "the primary can't read its settings for Vault")
+        }
+        let name: String = try changing { () throws(CertificatesError) in try wanted.name() }
+        let pem: String = try await self.trying(self.ways(to: settings)) {
+            (client: VaultClient, _: VaultSession) async throws(ClusterError) -> String in
+            try await VaultMount(client: client, mount: settings.root).sign(
+                wanted.request ?? "", name: name, signsOnlyLeaves: false, under: issuer,
+                trustDomain: authority.state.trustDomain, life: authority.state.settings.intermediateLife,
+                now: self.service.clock())
+        }
+        return pem + "\n" + issuer.path
+    }
+
     // MARK: - The stored CA
 
     func stored() async throws(ClusterError) -> Stored? {

@@ -81,20 +81,30 @@ struct VaultMount: Sendable {
         under issuer: ExternalIssuer, trustDomain: String, life: Int64, clock: () -> UnixSeconds
     ) async throws(ClusterError) -> ExternalIntermediate {
         let request = try changing { () throws(CertificatesError) in try IntermediateRequest() }
+        let pem: String = try await self.sign(
+            request.pem, name: request.name, signsOnlyLeaves: true, under: issuer, trustDomain: trustDomain, life: life,
+            now: clock())
+        let now = clock()
+        return try changing { () throws(CertificatesError) in try request.signed(pem, by: issuer, now: now) }
+    }
+
+    /// - Returns: the intermediate for a PKCS #10 request. Both are in PEM.
+    func sign(
+        _ request: String, name: String, signsOnlyLeaves: Bool, under issuer: ExternalIssuer, trustDomain: String,
+        life: Int64, now: UnixSeconds
+    ) async throws(ClusterError) -> String {
         // Some mounts refuse a life beyond that of their CA, and old versions of Vault grant it.
-        let room = max(1, issuer.end.rawValue - clock().rawValue - 5)
-        var body = Self.certificate(request.name, trustDomain: trustDomain, life: min(life, room))
-        body["csr"] = .string(request.pem)
-        body["max_path_length"] = .number("0")
+        let room = max(1, issuer.end.rawValue - now.rawValue - 5)
+        var body = Self.certificate(name, trustDomain: trustDomain, life: min(life, room))
+        body["csr"] = .string(request)
+        if signsOnlyLeaves { body["max_path_length"] = .number("0") }
         var reply = try await self.send("root/sign-intermediate", body)
         if reply.status == 400 {
             // Vault signs nothing that begins before its CA, and that may be younger than an hour.
             body["not_before_duration"] = nil
             reply = try await self.send("root/sign-intermediate", body)
         }
-        let pem = try reply.demandText("data", "certificate")
-        let now = clock()
-        return try changing { () throws(CertificatesError) in try request.signed(pem, by: issuer, now: now) }
+        return try reply.demandText("data", "certificate")
     }
 
     /// Has `issuer` sign another root. It need no longer be the default issuer of the mount.

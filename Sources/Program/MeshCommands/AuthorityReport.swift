@@ -2,7 +2,7 @@ import APIAnswers
 import APIClient
 import NIOCore
 
-/// What `connect status` says about a root in Vault.
+/// The lines of `connect status` about a root in Vault, or in the primary datacenter.
 enum AuthorityReport {
     /// Empty for the built-in CA, for older servers, and without servers: the list of proxies must work then, too.
     static func lines(from client: APIClient) async -> [String] {
@@ -10,6 +10,10 @@ enum AuthorityReport {
             .GET, "/v1/connect/ca/status", query: [("stale", nil)], timeout: .seconds(2), failing: "")
         guard let status = try? answer?.decoded(AuthorityStatus.self) else { return [] }
         let (end, left) = (status.IntermediateNotAfter, status.SecondsLeft)
+        if let reason = status.PrimaryError {
+            let effect: String = left == 0 ? "no certificates" : "certificates from the present CA until \(end)"
+            return ["The mesh's CA can't follow the primary datacenter: \(reason)", "Services get \(effect)."]
+        }
         guard !status.VaultFailsSince.isEmpty else {
             guard status.Provider == "vault" else { return [] }
             let next =

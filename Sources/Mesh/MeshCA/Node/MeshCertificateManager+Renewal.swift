@@ -62,7 +62,10 @@ extension MeshCertificateManager {
         }
         self.note(name, isRegistered: isRegistered)
         do throws(ClusterError) {
+            let before: MeshRoots? = self.cached
             self.store(try await self.request(name, token: token), for: name)
+            // New roots may have overtaken the response.
+            if let before, let roots = self.cached, roots != before { self.hurryLeaves(notUnder: roots, after: before) }
         } catch {
             self.fail(name, error)
         }
@@ -182,7 +185,7 @@ extension MeshCertificateManager {
 
     private func store(_ roots: MeshRoots) {
         // Leaves are looked at even if the roots are known: servers that waited for their backup had another CA.
-        self.hurryLeaves(notUnder: roots)
+        self.hurryLeaves(notUnder: roots, after: self.cached ?? roots)
         if self.cached == roots { return }
         var roots: MeshRoots = roots
         // In another history, other roots can have the same index. Those who wait must see a difference.
@@ -192,13 +195,15 @@ extension MeshCertificateManager {
         self.wakeAll()
     }
 
-    private func hurryLeaves(notUnder roots: MeshRoots) {
+    private func hurryLeaves(notUnder roots: MeshRoots, after before: MeshRoots) {
+        // Two datacenters may have had the same root of an operator before they were linked.
+        let isRenamed: Bool = roots.trustDomain != before.trustDomain
         let now = self.clock()
         for (name, entry) in self.entries {
-            guard let cached = entry.cached, cached.rootID != roots.activeID else { continue }
+            guard let cached = entry.cached, isRenamed || cached.rootID != roots.activeID else { continue }
             // All agents learn of a new root at the same time. While the old root is still trusted, there is time to
             // spread the renewals. After a restored backup, the old root may not be trusted.
-            let isTrusted = roots.roots.contains { $0.id == cached.rootID }
+            let isTrusted = !isRenamed && roots.roots.contains { $0.id == cached.rootID }
             let spread = isTrusted ? min(30, max(1, cached.life / 10)) : 1
             let soon = now.adding(seconds: Int64(self.surroundings.random(UInt64(spread))))
             self.entries[name]?.cached?.renewAt = min(cached.renewAt, soon)

@@ -27,6 +27,8 @@ public struct IssuedLeaves: Sendable {
     /// - Parameter newest: at least so many are kept, and at most twice as many. The oldest give way.
     public init(newest: Int = 20_000) { self.leaves = RecentTable(limit: 2 * newest) }
 
+    var isEmpty: Bool { self.leaves.values.isEmpty }
+
     public mutating func note(_ leaf: Leaf, of service: String) {
         let service: String = service.asciiLowercased
         self.leaves[Holder(service: service, node: leaf.node)] = (service, leaf)

@@ -28,6 +28,7 @@ public final class MeshAuthorityService: Sendable {
     private let awaitsVault: Bool
     /// `auto_encrypt.allow_tls`: agents may have certificates for their listeners.
     let signsListeners: Bool
+    public let datacenters: (any DatacenterAPI)?
     public let leads: @Sendable () -> Bool
     public let clock: @Sendable () -> UnixSeconds
     public let surroundings: ClusterSurroundings
@@ -43,7 +44,7 @@ public final class MeshAuthorityService: Sendable {
         cluster: any ServerAPI, clusterID: String, sealer: Sealer,
         settings: MeshAuthoritySettings = MeshAuthoritySettings(),
         material: MeshAuthorityMaterial = MeshAuthorityMaterial(), awaitsVault: Bool = false,
-        signsListeners: Bool = false,
+        signsListeners: Bool = false, datacenters: (any DatacenterAPI)? = nil,
         leads: @escaping @Sendable () -> Bool,
         clock: @escaping @Sendable () -> UnixSeconds = { .now() }, surroundings: ClusterSurroundings = .process,
         logger: Logger
@@ -55,6 +56,7 @@ public final class MeshAuthorityService: Sendable {
         self.material = material
         self.awaitsVault = awaitsVault
         self.signsListeners = signsListeners
+        self.datacenters = datacenters
         self.leads = leads
         self.clock = clock
         self.surroundings = surroundings
@@ -119,6 +121,22 @@ public final class MeshAuthorityService: Sendable {
     /// When this CA can sign no more, unless it is renewed. The leader does that long before, if it has the key.
     public var endWithoutOperator: UnixSeconds? { self.current.flatMap { $0.vaultIssuer?.end ?? $0.signerExpiry } }
 
+    /// True if an operator has chosen this CA, or it has probably signed leaves. Leaves are not stored. So this misses
+    /// those of unregistered services, unless this process has signed them.
+    public func isInUse(_ registry: Registry) -> Bool {
+        Self.isInUse(registry) || self.issued.withLock { !$0.isEmpty }
+    }
+
+    /// The same, by the replicated state alone.
+    public static func isInUse(_ registry: Registry) -> Bool {
+        guard let document = registry.document(MeshAuthorityState.kind, MeshAuthorityState.name).value else {
+            return false
+        }
+        if (try? MeshAuthorityState(json: document.body))?.isChosen != false { return true }
+        return !registry.meshServices().value.isEmpty
+            || !registry.services(where: { $0.service.kind.hasSuffix("-gateway") }).value.isEmpty
+    }
+
     // MARK: - Signing
 
     /// Signs a certificate request. The caller must have checked that the requester is entitled to it. This needs no leader.
@@ -179,7 +197,7 @@ public final class MeshAuthorityService: Sendable {
     /// Creates the first CA unless another server was faster. Returns the existing document.
     @discardableResult
     public func found() async throws(ClusterError) -> Document {
-        if self.awaitsVault { return try await self.foundByLeader() }
+        if self.awaitsVault || self.isSecondary { return try await self.foundByLeader() }
         if self.isMissing { try await self.cluster.compareClocks().demandOwn() }
         return try await self.change { authority, _ throws(CertificatesError) in
             authority == nil ? try self.make() : nil
@@ -188,7 +206,7 @@ public final class MeshAuthorityService: Sendable {
 
     /// Waits briefly, unless the leader has a problem with Vault.
     private func foundByLeader() async throws(ClusterError) -> Document {
-        var reason = "the leader is asking Vault"
+        var reason = "the leader is asking \(self.isSecondary ? "the primary datacenter" : "Vault")"
         for _ in 0..<25 {
             let registry = try await self.cluster.view(.default, timeout: .seconds(10)).registry
             if let stored = try self.state(in: registry) { return stored.1 }
@@ -251,10 +269,12 @@ public final class MeshAuthorityService: Sendable {
     }
 
     /// Raises the feature level first if a new root's key needs that.
+    /// - Parameter asSecondary: the role that the change is for. It fails in the other one.
     /// - Parameter body: returns nil to change nothing. It may run several times.
     /// - Returns: the document after the change.
     @discardableResult
-    private func change(
+    func change(
+        asSecondary: Bool = false,
         _ body: (MeshAuthority?, _ index: UInt64) throws(CertificatesError) -> MeshAuthority?
     ) async throws(ClusterError) -> Document {
         let documents = DocumentStore(self.cluster, now: self.surroundings.now)
@@ -262,6 +282,9 @@ public final class MeshAuthorityService: Sendable {
         var lacksLevel: Bool = false
         let outcome = try await documents.change(MeshAuthorityState.kind, MeshAuthorityState.name) {
             _, registry throws(ClusterError) in
+            guard asSecondary == (registry.primaryDatacenter != nil) else {
+                throw .refused(.unavailable, "the primary datacenter has changed: try again")
+            }
             let stored = try self.state(in: registry)
             let changed: MeshAuthority?
             do throws(CertificatesError) {
@@ -285,7 +308,7 @@ public final class MeshAuthorityService: Sendable {
         }
         if lacksLevel {
             try await documents.prepareServers(for: MeshAuthorityState.largeRootKeysLevel)
-            return try await self.change(body)
+            return try await self.change(asSecondary: asSecondary, body)
         }
         if let unchanged { return unchanged }
         if case .refused(let failure) = outcome { throw .refused(.failed, failure.text) }
@@ -309,7 +332,7 @@ public final class MeshAuthorityService: Sendable {
     /// - Returns: the id of the active root if it has changed. Nil if it is the same, or if there is no mesh.
     public func adoptRestoredState(after before: String?) async throws(ClusterError) -> String? {
         let registry = try await self.cluster.view(.default, timeout: .seconds(10)).registry
-        guard registry.hasDocuments else { return nil }
+        guard registry.hasDocuments, registry.primaryDatacenter == nil else { return nil }
         try await self.maintain()
         _ = try await self.cluster.view(.default, timeout: .seconds(10))
         let now = self.activeRoot
@@ -347,16 +370,20 @@ public final class MeshAuthorityService: Sendable {
 
     /// Does the maintenance once: creates the first CA, removes old roots, and renews the certificate that signs leaves.
     public func maintain() async throws(ClusterError) {
-        if self.awaitsVault, self.isMissing { return }
+        if self.isSecondary || self.awaitsVault && self.isMissing { return }
+        let isLinked: Bool = self.cluster.currentView?.registry.hasLinksDocument == true
+        let members: [String] = isLinked ? self.datacenters?.statuses.dropFirst().map(\.name) ?? [] : []
         let now = self.clock()
-        if var trial = self.current, (try? trial.maintain(at: 0, now: now))?.isEmpty == true { return }
+        if var trial = self.current, (try? trial.maintain(at: 0, now: now, members: members))?.isEmpty == true {
+            return
+        }
         try await self.cluster.compareClocks().demandOwn()
         // The clock may have been set right during the comparison.
         if (self.clock().rawValue - now.rawValue).magnitude > 60 { return }
         try await self.change { authority, index throws(CertificatesError) in
             guard var authority else { return try self.make() }
             do throws(CertificatesError) {
-                let changes = try authority.maintain(at: index, now: now)
+                let changes = try authority.maintain(at: index, now: now, members: members)
                 for change in changes { self.logger.notice("mesh CA: \(change)") }
                 return changes.isEmpty ? nil : authority
             } catch .sealBroken {

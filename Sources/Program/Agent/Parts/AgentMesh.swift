@@ -22,7 +22,10 @@ struct AgentMesh: NodePart {
     private let role: NodeRole
     private let task: BackgroundTask = BackgroundTask()
 
-    init(_ node: NodeContext, _ local: LocalAgent, callers: any CallerDirectory, readTimeout: Nanoseconds) {
+    init(
+        _ node: NodeContext, _ local: LocalAgent, callers: any CallerDirectory, links: (any DatacenterAPI)?,
+        readTimeout: Nanoseconds
+    ) {
         let (role, configuration, logger): (NodeRole, AgentConfiguration, Logger) = (
             node.role, node.configuration, node.logger
         )
@@ -35,7 +38,7 @@ struct AgentMesh: NodePart {
                 cluster: server, clusterID: configuration.meshClusterID ?? server.clusterID, sealer: server.sealer,
                 settings: configuration.meshAuthority, material: configuration.meshMaterial,
                 awaitsVault: configuration.meshVault != nil, signsListeners: configuration.signsListeners,
-                leads: { server.isLeader }, logger: logger)
+                datacenters: links, leads: { server.isLeader }, logger: logger)
             authority = own
             questions = LocalMeshQuestions(
                 server: server, authority: own, callers: callers, domain: configuration.domain, readTimeout: readTimeout
@@ -61,10 +64,17 @@ struct AgentMesh: NodePart {
     func start() async {
         await self.manager.start()
         guard let authority, let vault else { return }
+        authority.datacenters?.offer(.authority) {
+            [weak vault] (body: [UInt8], member: String) async throws(ClusterError) -> [UInt8] in
+            guard let vault else { throw ClusterError.shuttingDown }
+            return try await vault.answer(body, from: member)
+        }
         self.task.start {
             async let renewing: Void = vault.run()
+            async let following: Void = authority.followPrimary()
             await authority.run()
             await renewing
+            await following
         }
     }
 
