@@ -58,6 +58,12 @@ public struct ServiceRow<Block: Decodable & Sendable>: Decodable, Sendable {
     public var Ports: [ProxyBlock.NamedPort]?
     public var Proxy: Block?
     var Weights: CallWeights?
+    var TaggedAddresses: [String: TaggedAddress]?
+
+    struct TaggedAddress: Decodable, Sendable {
+        var Address: String?
+        var Port: Int?
+    }
 
     public var id: String { self.ID ?? "" }
     public var name: String { self.Service ?? "" }
@@ -68,6 +74,7 @@ public struct InstanceRow<Block: Decodable & Sendable>: Decodable, Sendable {
     struct Place: Decodable, Sendable {
         var Node: String?
         var Address: String
+        var TaggedAddresses: [String: String]?
     }
 
     struct Check: Decodable, Sendable { var Status: String }
@@ -79,6 +86,16 @@ public struct InstanceRow<Block: Decodable & Sendable>: Decodable, Sendable {
 
     public var node: String { self.Node.Node ?? "" }
     public var host: String { self.Service.Address?.nilIfEmpty ?? self.Node.Address }
+
+    /// The instance as other datacenters reach it.
+    public var atWANAddress: Self {
+        var row: Self = self
+        if let address = self.Node.TaggedAddresses?["wan"]?.nilIfEmpty { row.Node.Address = address }
+        guard let wan = self.Service.TaggedAddresses?["wan"] else { return row }
+        if let address = wan.Address?.nilIfEmpty { row.Service.Address = address }
+        if let port = wan.Port, port > 0 { row.Service.Port = port }
+        return row
+    }
 
     public func has(_ status: String) -> Bool { self.Checks?.contains { $0.Status == status } ?? false }
 

@@ -45,7 +45,10 @@ extension AgentService {
             }.keys.sorted()
             return config.withoutEffect + others.map { "\(path)\($0) has no effect: only Envoy obeys it" }
         }
-        return sentences(self.Proxy?.config, of: .sidecar, at: "Config.")
+        let wantsGateways: Bool =
+            self.Proxy.map { $0.meshGateway.isWanted || $0.upstreams.contains { $0.meshGateway.isWanted } } ?? false
+        let gateways: [String] = wantsGateways ? ["MeshGateway.Mode has no effect: \(ConfigEntry.noMeshGateways)"] : []
+        return gateways + sentences(self.Proxy?.config, of: .sidecar, at: "Config.")
             + (self.Proxy?.upstreams ?? []).flatMap {
                 sentences($0.config, of: .upstream, at: "Upstreams[\($0.destinationName)].Config.")
             }

@@ -148,24 +148,41 @@ actor UpstreamFollower {
         if !target.filter.isEmpty {
             query.append(("filter", #"(\#(target.filter)) or Service.Kind == "terminating-gateway""#))
         }
-        if !target.datacenter.isEmpty {
-            while self.ownDatacenter() == nil { do { try await Task.sleep(for: .milliseconds(100)) } catch { return } }
-            // Its instances have another CA, and their addresses may be those of machines here.
-            guard target.datacenter == self.ownDatacenter() else {
-                self.logger.warning(
-                    "the mesh does not reach other datacenters",
-                    metadata: ["service": "\(target.service)", "remote": "\(target.datacenter)"])
+        while !target.datacenter.isEmpty, self.ownDatacenter() == nil {
+            do { try await Task.sleep(for: .milliseconds(100)) } catch { return }
+        }
+        let datacenter: String = target.datacenter.asciiLowercased
+        let isFar: Bool = !datacenter.isEmpty && datacenter != self.ownDatacenter()
+        var timer: Task<Void, any Error>?
+        if isFar {
+            query.append(("dc", datacenter))
+            // A silent datacenter must not hold up the other targets.
+            timer = Task {
+                try await Task.sleep(for: .seconds(1))
+                instances.stopWaiting()
+                await self.settle()
+            }
+        }
+        defer { timer?.cancel() }
+        let path = "/v1/health/connect/\(PercentEncoding.of(target.service))"
+        let logger = self.logger
+        // After a link has returned, the index may be the old one. The instances then come at the end of a wait.
+        let follower = BlockingQuery(api: self.api, path: path, query: query, wait: isFar ? 30 : 300)
+        await follower.run([AgentInstance].self) { found in
+            instances.update(found.compactMap { (isFar ? $0.atWANAddress : $0).reaching(port: target.port) })
+            await self.settle()
+        } failed: { error, count in
+            if (error as? APIClientError)?.refusal?.cause == .noPath {
+                if count == 1 || !instances.isEmpty {
+                    logger.warning(
+                        "there is no link to the datacenter of an upstream",
+                        metadata: ["service": "\(target.service)", "remote": "\(datacenter)"])
+                }
                 instances.update([])
                 return await self.settle()
             }
-        }
-        let path = "/v1/health/connect/\(PercentEncoding.of(target.service))"
-        let logger = self.logger
-        await BlockingQuery(api: self.api, path: path, query: query).run([AgentInstance].self) { found in
-            instances.update(found.compactMap { $0.reaching(port: target.port) })
-            await self.settle()
-        } failed: { error, count in
-            logger.complain(that: "instances of \(target.service)", failed: error, count)
+            logger.complain(
+                that: "instances of \(target.service)\(isFar ? " in \(datacenter)" : "")", failed: error, count)
             // The agent can't find this target, for example because of its filter. The others must not wait for it.
             if count >= 3, let refusal = (error as? APIClientError)?.refusal, !refusal.isTemporary, !instances.isKnown {
                 instances.update([])
@@ -199,7 +216,7 @@ actor UpstreamFollower {
                 "a service has no healthy instance: new connections go to its failover",
                 metadata: [
                     "service": "\(self.upstream.service)", "failover": "\(target.service)",
-                    "filter": "\(target.filter)",
+                    "filter": "\(target.filter)", "remote": "\(target.datacenter)",
                 ])
         } else if wasFailedOver {
             self.logger.info(

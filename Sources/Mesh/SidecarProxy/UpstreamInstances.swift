@@ -57,6 +57,9 @@ final class UpstreamInstances: Sendable {
         }
     }
 
+    /// There are no instances until the agent sends some.
+    func stopWaiting() { self.state.withLock { $0.isKnown = true } }
+
     /// True when the agent has sent the list of instances, even an empty one.
     var isKnown: Bool { self.state.withLock { $0.isKnown } }
     var isEmpty: Bool { self.state.withLock { $0.addresses.isEmpty } }

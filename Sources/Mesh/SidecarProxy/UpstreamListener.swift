@@ -84,10 +84,11 @@ struct UpstreamListener: Sendable {
     private func tls(_ credentials: ProxyCredentials, to target: UpstreamTarget) throws -> NIOSSLClientHandler {
         let own = credentials.identity
         let wanted = target.service.asciiLowercased
+        let datacenter: String = target.datacenter.isEmpty ? own.datacenter : target.datacenter.asciiLowercased
         let prefix = target.port.isEmpty ? "" : PortName.prefix(target.port)
         let name =
             target.serverName?.asciiLowercased
-            ?? "\(prefix)\(wanted).default.\(own.datacenter).internal.\(own.trustDomain)"
+            ?? "\(prefix)\(wanted).default.\(datacenter).internal.\(own.trustDomain)"
         return try NIOSSLClientHandler._makeSSLClientHandler(
             // Without the name, a connection to a named port would reach the default port.
             context: credentials.client, serverHostname: Self.isHostname(name) || !prefix.isEmpty ? name : nil
@@ -96,6 +97,10 @@ struct UpstreamListener: Sendable {
                 let found = try PeerName.service(of: certificate, in: own.trustDomain)
                 guard found.service.asciiLowercased == wanted else {
                     throw PeerName.Refused(description: "its certificate is for \(found.service), not for \(wanted)")
+                }
+                guard target.datacenter.isEmpty || found.datacenter == datacenter else {
+                    throw PeerName.Refused(
+                        description: "its certificate is of \(found.datacenter), not of \(datacenter)")
                 }
                 return channel.eventLoop.makeSucceededVoidFuture()
             } catch {

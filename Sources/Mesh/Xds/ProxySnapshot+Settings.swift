@@ -216,7 +216,7 @@ extension ProxySnapshot {
 
     private mutating func noteUnusedParts(of upstream: Upstream, _ reader: PolicyReader, _ facts: MeshFacts) {
         var reasons: [String] = []
-        var datacenters = [upstream.identity.datacenter]
+        var datacenters = [upstream.failedOverFrom ?? upstream.identity.datacenter]
         // A chain that fails is a problem already.
         if upstream.port.isEmpty, let chain = try? reader.chain(of: upstream.service) {
             datacenters += chain.targets.values.map(\.datacenter)
@@ -229,8 +229,9 @@ extension ProxySnapshot {
                 }
             }
         }
-        for datacenter in datacenters.sorted() where !sameName(datacenter, facts.datacenter) {
-            let why = "the datacenter \(datacenter) can't be reached. Datacenter and Datacenters can only name this one"
+        for datacenter in datacenters.sorted() where !facts.reaches(datacenter) {
+            let why =
+                "the datacenter \(datacenter) can't be reached. Datacenter and Datacenters must name this one or a linked one"
             if datacenter == upstream.identity.datacenter {
                 self.add([.unusable(upstream: upstream.service, why)])
             } else {

@@ -73,6 +73,10 @@ public struct ProxySnapshot: Sendable, Equatable {
         public var address = ""
         /// The name or id of the prepared query that chooses the instances. "" for none.
         public var query: String = ""
+        /// The other datacenter that executes the query. Nil for the proxy's own.
+        var queryDatacenter: String?
+        /// The datacenter that executes the query, if the query has failed over to another.
+        var failedOverFrom: String?
 
         public init(
             service: String, identity: ServiceIdentity, protocol: ServiceProtocol, settings: UpstreamSettings,
@@ -93,7 +97,9 @@ public struct ProxySnapshot: Sendable, Equatable {
             if !self.query.isEmpty {
                 // Dots separate the tags in the names of Envoy's statistics.
                 let label: String = PercentEncoding.of(self.query).map { $0 == "." ? "%2E" : String($0) }.joined()
-                return "query-\(label)~\(MeshName.cluster(self.identity))"
+                // The other datacenter may have a query with the same name.
+                let origin: String = self.failedOverFrom.map { "-from-\($0)" } ?? ""
+                return "query-\(label)\(origin)~\(MeshName.cluster(self.identity))"
             }
             return self.address.isEmpty
                 ? MeshName.cluster(self.identity, port: self.port)

@@ -92,15 +92,13 @@ extension UpstreamRouting {
         var idle: Nanoseconds?
     }
 
-    /// - Parameters:
-    ///   - datacenter: of the proxy.
-    ///   - limits: of a service, by its name.
+    /// - Parameter limits: of a service, by its name.
     /// - Throws: if the chain refers to something that it does not contain.
     init(
-        _ chain: DiscoveryChain, toward upstream: ProxySnapshot.Upstream, from datacenter: String,
+        _ chain: DiscoveryChain, toward upstream: ProxySnapshot.Upstream, _ facts: MeshFacts,
         limits: (String) -> Limits
     ) throws(ChainError) {
-        let reader = ChainReader(chain: chain, upstream: upstream, datacenter: datacenter)
+        let reader = ChainReader(chain: chain, upstream: upstream, facts: facts)
         var clusters: [String: MeshCluster] = [:]
         for case .resolver(let resolver) in chain.nodes.values {
             let cluster = try reader.cluster(resolver)
@@ -123,7 +121,7 @@ extension UpstreamRouting {
 private struct ChainReader {
     var chain: DiscoveryChain
     var upstream: ProxySnapshot.Upstream
-    var datacenter: String
+    var facts: MeshFacts
 
     func target(_ id: String) throws(ChainError) -> DiscoveryChain.Target {
         guard let target = self.chain.targets[id] else { throw self.lacks("target \"\(id)\"") }
@@ -150,8 +148,8 @@ private struct ChainReader {
         var targets: [MeshCluster.Target] = []
         for id in [resolver.target] + resolver.failover {
             let target = try self.target(id)
-            // Other datacenters are reached through mesh gateways, which this version does not support.
-            guard id == resolver.target || sameName(target.datacenter, self.datacenter) else { continue }
+            // `noteUnusedParts` warns of a datacenter without a link.
+            guard id == resolver.target || self.facts.reaches(target.datacenter) else { continue }
             var made = MeshCluster.Target(
                 self.identity(target), filter: target.filter, takesOnlyPassing: target.takesOnlyPassing)
             (made.subset, made.prefersNearby) = (target.subset, target.prefersNearby)

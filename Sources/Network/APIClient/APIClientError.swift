@@ -43,6 +43,8 @@ public struct AgentRefusal: Sendable, Equatable {
     public enum Cause: Sendable, Equatable {
         case noLeader
         case noServers
+        /// There is no link to the datacenter.
+        case noPath
         case duplicateIntention
         case accessControlIsOff
         /// Without a word about the missing right.
@@ -69,6 +71,7 @@ public struct AgentRefusal: Sendable, Equatable {
     public var cause: Cause {
         if self.text.contains("No cluster leader") { return .noLeader }
         if self.text.contains("No known Consul servers") { return .noServers }
+        if self.text.contains("No path to datacenter") { return .noPath }
         if self.text.contains("duplicate intention found") { return .duplicateIntention }
         if self.status == 401, self.text.contains("ACL support disabled") { return .accessControlIsOff }
         guard self.status == 403 else { return .other }

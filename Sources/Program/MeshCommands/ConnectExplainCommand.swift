@@ -109,6 +109,8 @@ extension InstanceRow {
 /// Asks the agent for everything that the report needs.
 private struct ExplainingAgent {
     let client: APIClient
+    /// The other datacenter whose instances it reads. Nil for its own.
+    var remote: String?
 
     private typealias Row = InstanceRow<ProxyBlock>
 
@@ -142,8 +144,15 @@ private struct ExplainingAgent {
         var found = ConnectionReport.Target(
             Service: target.Service, Subset: target.ServiceSubset ?? "", Datacenter: target.Datacenter, Filter: filter,
             Instances: [], Problem: "")
-        guard target.Datacenter.asciiLowercased == datacenter.asciiLowercased else {
-            found.Problem = "datacenter \(target.Datacenter) can't be reached"
+        let place: String = target.Datacenter.asciiLowercased
+        guard place == datacenter.asciiLowercased else {
+            do {
+                found = try await Self(client: self.client, remote: place).explain(target, in: place)
+            } catch let error as APIClientError {
+                guard let refusal = error.refusal, refusal.status == 500 else { throw error }
+                found.Problem = "datacenter \(target.Datacenter) can't be reached: \(refusal.text)"
+            }
+            found.Remote = true
             return found
         }
         let all = try await self.rows(of: target.Service, "")
@@ -234,7 +243,7 @@ private struct ExplainingAgent {
         return gateways.map { gateway -> ProxyStatus? in
             let id = gateway.Service.id
             // Gateways on other nodes may have the same id.
-            guard all.filter({ $0.Service.id == id }).count == 1 else { return nil }
+            guard self.remote == nil, all.filter({ $0.Service.id == id }).count == 1 else { return nil }
             return proxies.first { $0.ProxyID == id && $0.Connected != false }
         }
     }
@@ -261,11 +270,14 @@ private struct ExplainingAgent {
 
     /// - Parameter list: `connect` for the endpoints in the mesh, or `service` for the service's own instances.
     private func rows(of service: String, _ filter: String, in list: String = "connect") async throws -> [Row] {
-        try await self.client.demand(
+        var query: [(String, String?)] = filter.isEmpty ? [] : [("filter", filter)]
+        // Proxies use the last rows, too.
+        if let remote { query += [("dc", remote), ("stale", "")] }
+        return try await self.client.demand(
             .GET, "/v1/health/\(list)/\(PercentEncoding.of(service))",
-            query: filter.isEmpty ? [] : [("filter", filter)],
+            query: query,
             failing: "Error reading the instances of \(service)"
-        ).decoded([Row].self)
+        ).decoded([Row].self).map { self.remote != nil && list == "connect" ? $0.atWANAddress : $0 }
     }
 
     private func verdict(
@@ -327,7 +339,7 @@ extension ExplainingAgent {
             caller.notes = ["the upstream \(destination) of \(source) has the Datacenter \(other)"]
         } else {
             caller.doubts = [
-                "an upstream \(destination) of \(source) has the Datacenter \(other), which can't be reached"
+                "an upstream \(destination) of \(source) has the Datacenter \(other), which was not checked"
             ]
         }
         return caller

@@ -40,6 +40,8 @@ public struct ConnectionReport: Codable, Sendable {
         public var Problem: String
         /// Why they may still be out of reach. Nil if there is no such reason.
         public var Doubts: [String]?
+        /// True if `Datacenter` is not the agent's own. Otherwise nil.
+        public var Remote: Bool?
     }
 
     public struct Branch: Codable, Sendable {
@@ -123,6 +125,7 @@ extension ConnectionReport.Branch {
 extension ConnectionReport.Target {
     fileprivate var name: String {
         var text = self.Service
+        if self.Remote == true { text += " in \(self.Datacenter)" }
         if !self.Subset.isEmpty { text += ", subset \(self.Subset)" }
         if !self.Filter.isEmpty { text += " (\(self.Filter))" }
         return text

@@ -97,13 +97,14 @@ private struct Notes: LogHandler {
     func log(event: LogEvent) { self.lines.all.withLock { $0.append("\(event.message)") } }
 }
 
-/// The answer of `/v1/discovery-chain/api` with one resolver.
+/// The answer of `/v1/discovery-chain/api` with one resolver. The service `far` is in another datacenter.
 private func chain(
     _ targets: [(service: String, filter: String)], timeout: String = "5s", onlyPassing: Bool = false
 ) -> String {
     let places = targets.enumerated().map { place, target in
         """
-        "t\(place)":{"ID":"t\(place)","Service":"\(target.service)","Datacenter":"dc1","MeshGateway":{},
+        "t\(place)":{"ID":"t\(place)","Service":"\(target.service)","MeshGateway":{},
+        "Datacenter":"\(target.service == "far" ? "dc2" : "dc1")",
         "Subset":{"Filter":"\(target.filter)","OnlyPassing":\(onlyPassing)},"ConnectTimeout":"\(timeout)"}
         """
     }
@@ -116,6 +117,23 @@ private func chain(
 }
 
 @Suite struct ChainTests {
+    @Test func aSilentDatacenterHoldsUpNoOtherTarget() async throws {
+        let place = try await Chained(["api"])
+        place.mesh.hold("/v1/health/connect/far")
+        place.mesh.tellChain("api", chain([("far", ""), ("api", "")]))
+        await place.begin()
+        #expect(try await place.reached() == "api")
+        try await place.end()
+    }
+
+    @Test func aTargetInAnotherDatacenterNeedsACertificateFromThere() async throws {
+        let place = try await Chained(["far"])
+        place.mesh.tellChain("api", chain([("far", "")]))
+        await place.begin()
+        #expect(try await place.reached() == nil)
+        try await place.end()
+    }
+
     @Test func aRedirectLeadsToTheOtherServiceAndExpectsItsCertificate() async throws {
         let place = try await Chained(["api", "billing"])
         place.mesh.tellChain("api", chain([("billing", "")]))

@@ -18,6 +18,8 @@ final class Stage {
 
     private var core: ProxyCore = Stage.newCore()
     private var registry = Registry()
+    /// The catalog of `dc2`.
+    private var far = Registry()
     private var local: [String: LogService] = [:]
     private var generation: UInt64 = 0
     private var saved = CachedViews()
@@ -76,6 +78,13 @@ final class Stage {
         case "instance":
             (command.register.node.name, command.register.node.address) = (words[2], words[3])
             command.register.service = Self.row("\(words[1])-1", words[0], words[1], [])
+        // `far-instance SERVICE NODE WAN-ADDRESS`
+        case "far-instance":
+            (command.register.node.name, command.register.node.address) = (words[1], "10.9.9.9")
+            command.register.node.taggedAddresses["wan"] = words[2]
+            command.register.service = Self.row("\(words[0])-1", "sidecar", words[0], [])
+            try self.far.carryOut(command)
+            return true
         case "remove-node": command.deregister.node = words[0]
         case "entry": command = try LogCommand(writing: words.joined(separator: " "))
         case "delete-entry": (command.documentDelete.kind, command.documentDelete.name) = (words[0], words[1])
@@ -177,7 +186,13 @@ final class Stage {
         switch event {
         // `view policy|directory|overview|NAME…`. With `no-view`, no server answers.
         case "view", "no-view": for topic in words { self.view(topic, event == "view" ? self.registry : nil) }
-        // Everything that is followed gets an answer.
+        case "far-view", "no-far-view":
+            let topic: ViewTopic = .meshService(named: words[0]).at("dc2")
+            self.core.note(event == "far-view" ? nil : .noServers, of: topic)
+            self.obey(self.core.update(event == "far-view" ? self.far : nil, far: topic))
+        case "link": self.obey(self.core.link(words))
+        case "unlink": self.obey(self.core.unlink(words[0]))
+        // Everything that is followed in this datacenter gets an answer.
         case "sync": try self.sync()
         case "roots":
             self.obey(self.core.update(self.credentials.roots(words.isEmpty ? self.credentials.certificate : "")))
@@ -232,7 +247,7 @@ final class Stage {
             switch source {
             case .leaf(let service): self.obey(self.core.update(self.credentials.leaf(service), of: service))
             case .catalog, .directory, .overview: self.view(source.text, self.registry)
-            case .tokenKeys, .query: break
+            case .tokenKeys, .query, .far: break
             }
         }
     }
@@ -286,6 +301,7 @@ extension ProxySource {
         switch self {
         case .leaf(let service): "leaf \(service)"
         case .catalog(let name): name
+        case .far(let topic): "far \(topic.datacenter ?? "")"
         case .directory: "directory"
         case .overview: "overview"
         case .tokenKeys: "keys"

@@ -32,7 +32,7 @@ extension ConfigEntry.Kind {
             EntryField.text("JSONFormat").checked(.jsonObject, .format), EntryField.text("TextFormat").checked(.format)),
         EnvoyExtension.fields,
         EntryField.object("FailoverPolicy", EntryField.text("Mode"), EntryField.texts("Regions"))
-            .checked(.notOffered("the mesh spans one datacenter")),
+            .checked(.notOffered("failover follows the written order")),
         prioritizeByLocality,
     ].flatMap { $0 }
 

@@ -114,9 +114,9 @@ extension EntryChecks {
             self.spare(target, subsets, of: service, at: path)
         }
         let policy = fields.object("Policy")
-        let oneDatacenter: FieldRule = .notOffered("the mesh spans one datacenter")
-        if policy.text("Mode") != "sequential" { self.check(oneDatacenter, "Mode", of: policy, at: path + ".Policy.") }
-        self.check(oneDatacenter, "Regions", of: policy, at: path + ".Policy.")
+        let inOrder: FieldRule = .notOffered("failover follows the written order")
+        if policy.text("Mode") != "sequential" { self.check(inOrder, "Mode", of: policy, at: path + ".Policy.") }
+        self.check(inOrder, "Regions", of: policy, at: path + ".Policy.")
     }
 
     /// The subsets of other services may be written later.

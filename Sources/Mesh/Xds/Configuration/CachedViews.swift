@@ -52,6 +52,8 @@ public struct CachedViews: Codable, Sendable {
     var queries: [QueryCall: QueryResult]?
     /// By proxy. Nil if an older version has saved the state.
     private(set) var chains: [String: HeldChains]?
+    /// The topics of each linked datacenter. Nil without links.
+    var far: [String: CachedViews]?
     /// The topics and chains that were too large.
     public private(set) var omitted: [String]?
 
@@ -79,6 +81,11 @@ public struct CachedViews: Codable, Sendable {
             return
         }
         self.views.append(View(kind: topic.kind, key: Data(topic.key), rows: Data(rows)))
+    }
+
+    mutating func keep(_ views: CachedViews, of datacenter: String) {
+        self.far = (self.far ?? [:]).merging([datacenter: views]) { $1 }
+        for text in views.omitted ?? [] { self.omitted = (self.omitted ?? []) + ["\(text) in \(datacenter)"] }
     }
 
     /// Keeps 2 MiB of chains, which is about 2,000 of them.

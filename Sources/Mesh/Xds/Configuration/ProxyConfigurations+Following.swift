@@ -42,7 +42,10 @@ extension ProxyConfigurations {
 
     /// Passes an event to the core, unless its task was cancelled.
     func pass(_ event: @Sendable (inout ProxyCore) -> [ProxyDirective]) {
-        if !Task.isCancelled { self.obey(event(&self.core)) }
+        if Task.isCancelled { return }
+        // Nothing announces a new link, but `followRights` comes here every few seconds.
+        self.obey(self.core.link(self.world.cluster.otherDatacenters))
+        self.obey(event(&self.core))
     }
 
     func follower(_ topic: ViewTopic) -> ViewFollower { ViewFollower(cluster: self.world.cluster, topic: topic) }
@@ -52,7 +55,20 @@ extension ProxyConfigurations {
     }
 
     private func note(_ error: ClusterError?, of topic: ViewTopic) {
-        if !Task.isCancelled { self.core.note(error, of: topic) }
+        if Task.isCancelled { return }
+        let wasGone: Bool = self.core.problems.views[topic]?.isNoPath == true
+        self.core.note(error, of: topic)
+        guard let datacenter = topic.datacenter, error?.isNoPath == true else { return }
+        if !wasGone { self.obey(self.core.update(Registry(), far: topic)) }
+        if !self.world.cluster.otherDatacenters.contains(datacenter) { self.obey(self.core.unlink(datacenter)) }
+    }
+
+    /// Passes an event when another datacenter has had its time to answer.
+    func afterFarPatience(_ event: @escaping @Sendable (inout ProxyCore) -> [ProxyDirective]) -> Task<Void, Never> {
+        Task {
+            try? await Task.sleep(for: .seconds(1))
+            self.pass(event)
+        }
     }
 
     // MARK: - For all proxies
@@ -112,6 +128,10 @@ extension ProxyConfigurations {
         case .catalog(let name):
             await self.follow(.service(named: name)) { state in await self.pass { $0.update(state, instancesOf: name) }
             }
+        case .far(let topic):
+            let timer: Task<Void, Never> = self.afterFarPatience { $0.update(nil, far: topic) }
+            await self.follow(topic) { state in await self.pass { $0.update(state, far: topic) } }
+            timer.cancel()
         case .directory:
             await self.follow(.meshNames) { state in
                 await self.pass { $0.update(directory: state) }

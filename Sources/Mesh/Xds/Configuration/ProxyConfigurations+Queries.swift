@@ -17,6 +17,12 @@ extension ProxyConfigurations {
     func use(_ api: @escaping LocalAPI) { self.api = api }
 
     func followQuery(_ call: QueryCall) async {
+        // A proxy waits for the first result, and a query may wait for a silent datacenter.
+        let timer: Task<Void, Never> = self.afterFarPatience { core in
+            core.datacenters.isEmpty || core.queryResults[call] != nil
+                ? [] : core.update(QueryAnswer(problem: "there is no answer yet"), of: call)
+        }
+        defer { timer.cancel() }
         while !Task.isCancelled {
             let topic: ViewTopic? = self.core.queryResults[call]?.service.map { .meshService(named: $0) }
             var seen: LogIndex?
@@ -46,9 +52,10 @@ extension ProxyConfigurations {
             var (request, header) = (PeerHTTPRequest(), PeerHeader())
             request.method = "GET"
             request.target = "/v1/query/\(PercentEncoding.of(call.name))/execute?connect=true"
+            if let datacenter = call.datacenter { request.target += "&dc=\(PercentEncoding.of(datacenter))" }
             (header.name, header.value) = ("X-Consul-Token", token)
             if !token.isEmpty { request.headers = [header] }
-            let answer = QueryAnswer(await api(request))
+            let answer = QueryAnswer(await api(request), home: self.world.cluster.identity.datacenter)
             guard var result = answer.result else { return answer }
             if let other = common.result { result.instances.formIntersection(other.instances) }
             common = QueryAnswer(result: result, problem: common.problem ?? answer.problem)
@@ -58,16 +65,23 @@ extension ProxyConfigurations {
 }
 
 extension QueryAnswer {
-    fileprivate init(_ response: PeerHTTPResponse) {
+    fileprivate init(_ response: PeerHTTPResponse, home: String) {
         self.init()
         guard response.status == 200, let body = try? JSONValue.parse([UInt8](response.body)).fields else {
             if response.status == 403 || response.status == 404 { self.result = QueryResult() }
-            self.problem = "\(response.status) \(String(decoding: response.body.prefix(256), as: UTF8.self))"
+            let text: String = String(decoding: response.body.prefix(256), as: UTF8.self)
+            // A removed link has only its text in the API.
+            if text.hasPrefix(ClusterError.noPath.description) { self.result = QueryResult() }
+            self.problem = "\(response.status) \(text)"
             return
         }
-        let all: [QueryResult.Instance] = (body["Nodes"]?.elements ?? []).compactMap { .init($0.fields) }
+        let datacenter: String = body["Datacenter"]?.text ?? ""
+        let isFar: Bool = !datacenter.isEmpty && !sameName(datacenter, home)
+        let all: [QueryResult.Instance] = (body["Nodes"]?.elements ?? []).compactMap { .init($0.fields, isFar: isFar) }
         let usable: [QueryResult.Instance] = all.filter { IPAddress($0.place.address) != nil }
-        self.result = QueryResult(service: body["Service"]?.text?.asciiLowercased, instances: Set(usable))
+        self.result = QueryResult(
+            service: body["Service"]?.text?.asciiLowercased, instances: Set(usable),
+            datacenter: isFar ? datacenter : nil)
         if response.headers.contains(where: { sameName($0.name, "X-Consul-Results-Filtered-By-ACLs") }) {
             self.problem =
                 "the token of the query, or else of the proxy, lacks permission 'service:read' or 'node:read' on them"
@@ -79,9 +93,15 @@ extension QueryAnswer {
 
 extension QueryResult.Instance {
     /// Nil if the instance gets no calls.
-    fileprivate init?(_ row: [String: JSONValue]) {
-        let node: [String: JSONValue] = row["Node"]?.fields ?? [:]
-        let service: [String: JSONValue] = row["Service"]?.fields ?? [:]
+    fileprivate init?(_ row: [String: JSONValue], isFar: Bool) {
+        var node: [String: JSONValue] = row["Node"]?.fields ?? [:]
+        var service: [String: JSONValue] = row["Service"]?.fields ?? [:]
+        if isFar {
+            if let wan = node["TaggedAddresses"]?.fields["wan"], wan.text != "" { node["Address"] = wan }
+            let wan: [String: JSONValue] = service["TaggedAddresses"]?.fields["wan"]?.fields ?? [:]
+            if let address = wan["Address"], address.text != "" { service["Address"] = address }
+            if let port = wan["Port"], port.count != 0 { service["Port"] = port }
+        }
         // A critical check is one that the query ignores.
         let warns: Bool = (row["Checks"]?.elements ?? []).contains {
             $0.fields["Status"]?.text == CheckStatus.warning.rawValue

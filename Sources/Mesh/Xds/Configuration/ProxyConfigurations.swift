@@ -76,6 +76,7 @@ actor ProxyConfigurations {
         let registration: ProxyRegistration = try self.core.registration(of: id)
         let caller: Caller = try await self.world.authorizer(stream.token, registration.service, stream.call.client)
         let grant: Grant? = await self.run(self.core.grantCheck(for: registration), stream, of: registration)
+        self.obey(self.core.link(self.world.cluster.otherDatacenters))
         let directives: [ProxyDirective] = try self.core.open(stream.id, at: id, as: registration, caller, grant)
         stream.resume(self.core.chains[id] ?? [:])
         self.streams[stream.id] = stream

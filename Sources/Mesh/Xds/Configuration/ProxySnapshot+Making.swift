@@ -8,6 +8,8 @@ import Units
 public struct MeshFacts: Sendable, Equatable {
     public var trustDomain: String
     public var datacenter: String
+    /// The other datacenters to which there is a link.
+    public var linked: Set<String> = []
     /// Applies if no intention matches the source.
     public var fallback: Intention.Action
     /// True if this node advertises an IPv6 address.
@@ -24,8 +26,8 @@ public struct MeshFacts: Sendable, Equatable {
     public var serverNames: [String: String] = [:]
     /// By cluster: see `MeshCluster.ejectedPercent`.
     var ejectedPercents: [String: UInt32] = [:]
-    /// The service of each prepared query that has found instances.
-    public var queried: [String: String] = [:]
+    /// The service of each prepared query that has found instances, by name and `QueryCall.datacenter`.
+    var queried: [String: [String?: ServiceIdentity]] = [:]
     /// The keys of issuers of tokens, as key sets. Empty if they could not be loaded.
     public var tokenKeys: [TokenProvider.Keys: String] = [:]
     /// The services that a proxy with redirected connections may call, in lower case.
@@ -167,6 +169,10 @@ extension ProxySnapshot {
 extension MeshFacts {
     func hides(_ service: String) -> Bool { !self.hidden.isEmpty && self.hidden.contains(service.asciiLowercased) }
 
+    func reaches(_ datacenter: String) -> Bool {
+        sameName(datacenter, self.datacenter) || self.linked.contains(datacenter.asciiLowercased)
+    }
+
     func identity(_ service: String, in datacenter: String = "") -> ServiceIdentity {
         ServiceIdentity(
             trustDomain: self.trustDomain, datacenter: datacenter.isEmpty ? self.datacenter : datacenter,
@@ -203,11 +209,13 @@ extension ProxySnapshot.Upstream {
         settings.protocol = nil
         settings.apply(query.config)
         // The cluster has no endpoints while the service is unknown.
-        let service: String = facts.queried[query.service] ?? "prepared-query"
+        let unknown: ServiceIdentity = facts.identity("prepared-query", in: query.datacenter)
+        let far: String? = query.datacenter(otherThan: facts.datacenter)
         self.init(
-            service: "prepared_query:\(query.service)", identity: facts.identity(service, in: query.datacenter),
+            service: "prepared_query:\(query.service)", identity: facts.queried[query.service]?[far] ?? unknown,
             protocol: settings.protocol ?? .tcp, settings: settings, bind: query.bind)
-        self.query = query.service
+        (self.query, self.queryDatacenter) = (query.service, far)
+        if self.identity.datacenter != unknown.datacenter { self.failedOverFrom = unknown.datacenter }
     }
 
     /// - Parameter port: its name in lower case.
@@ -279,10 +287,10 @@ extension ProxySnapshot.Upstream {
         // Without entries, the names never contain a prefix, whatever the caller has changed.
         var plain = chain
         plain.customizationHash = ""
-        let routing = try UpstreamRouting(plain, toward: self, from: facts.datacenter, limits: limits)
+        let routing = try UpstreamRouting(plain, toward: self, facts, limits: limits)
         if routing == self.directRouting { return nil }
         if chain.customizationHash.isEmpty { return routing }
-        return try UpstreamRouting(chain, toward: self, from: facts.datacenter, limits: limits)
+        return try UpstreamRouting(chain, toward: self, facts, limits: limits)
     }
 }
 

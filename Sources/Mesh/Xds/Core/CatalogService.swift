@@ -37,7 +37,8 @@ struct CatalogService: Sendable {
 
 extension CatalogService.Instance {
     /// Nil if nobody can connect to the instance.
-    fileprivate init?(_ health: ServiceHealth) {
+    /// - Parameter isFar: true for an instance of another datacenter.
+    init?(_ health: ServiceHealth, isFar: Bool = false) {
         let service = health.service
         let name = service.name.asciiLowercased
         if service.kind == ProxyRegistration.Kind.terminatingGateway.rawValue {
@@ -50,7 +51,8 @@ extension CatalogService.Instance {
             return nil
         }
         let isPlain = self.endpointKind == .plain(name)
-        guard let instance = isPlain ? MeshInstance(outside: health) : MeshInstance(health) else { return nil }
+        let row: ServiceHealth = health.translated(if: isFar)
+        guard let instance = isPlain ? MeshInstance(outside: row) : MeshInstance(row) else { return nil }
         self.instance = instance
         self.health = health
     }
@@ -60,7 +62,8 @@ extension CatalogService.Instance {
         if name.isEmpty { return self }
         guard let port = self.health.service.meshPort(named: name) else { return nil }
         var reached = self
-        reached.instance.port = Int(port)
+        // The registered port may have been replaced by that for the WAN.
+        if port != self.health.service.port { reached.instance.port = Int(port) }
         return reached
     }
 }

@@ -92,7 +92,12 @@ extension ProxyCore {
             trustDomain: trustDomain, datacenter: self.identity.datacenter, fallback: self.fallback)
         facts.tokenKeys = self.secrets.tokenKeys
         facts.isOnIPv6 = self.isOnIPv6
-        for call in self.proxies[id]?.queries ?? [] { facts.queried[call.name] = self.queryResults[call]?.service }
+        facts.linked = self.datacenters
+        for call in self.proxies[id]?.queries ?? [] {
+            guard let result = self.queryResults[call], let service = result.service else { continue }
+            let found: ServiceIdentity = facts.identity(service, in: result.datacenter ?? "")
+            facts.queried[call.name, default: [:]][call.datacenter] = found
+        }
         for cluster in proxy.clusters.keys {
             guard let reach = self.reach(of: cluster, for: proxy) else { continue }
             facts.serverNames[cluster] = reach.serverName
@@ -153,7 +158,7 @@ extension ProxyCore {
         if proxy.queries.contains(where: { self.queryResults[$0] == nil }) { return true }
         return proxy.clusters.contains { name, targets in
             (targets.count > 1 || targets.contains { $0.isOutside || $0.externalName != nil })
-                && self.catalog.destinations[name]?.reach == nil
+                && self.catalog.destinations[name]?.reach == nil && !self.awaitsFarInstances(name)
         }
     }
 

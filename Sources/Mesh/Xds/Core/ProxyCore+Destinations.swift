@@ -4,6 +4,7 @@ import Filter
 import Logging
 import MeshPolicy
 import Registry
+import Units
 
 // The endpoints of clusters. Proxies share them, because a cluster's name says which instances it has.
 
@@ -101,7 +102,7 @@ extension ProxyCore {
         self.clear(.filter(cluster))
         self.clear(.filterBudget(cluster))
         self.clear(.endpoints(cluster))
-        self.setNames([], of: cluster)
+        self.setNames([], far: [], of: cluster)
     }
 
     private mutating func filter(_ target: MeshCluster.Target, of cluster: String) -> InstanceFilter {
@@ -134,9 +135,8 @@ extension ProxyCore {
     /// Follows the instances of all targets of the cluster.
     private mutating func look(for cluster: String) {
         var names: Set<String> = []
-        for target in self.catalog.destinations[cluster]?.targets ?? []
-        // Other datacenters are reached through mesh gateways, which this version does not support.
-        where sameName(target.service.datacenter, self.identity.datacenter) {
+        let targets: [MeshCluster.Target] = self.catalog.destinations[cluster]?.targets ?? []
+        for target in targets where self.farDatacenter(of: target) == nil {
             let service = target.service.service
             if target.isOutside {
                 names.insert(service)
@@ -145,14 +145,17 @@ extension ProxyCore {
                 names.formUnion(self.gateways(to: service))
             }
         }
-        self.setNames(names.sorted(), of: cluster)
+        self.setNames(names.sorted(), far: targets.flatMap(self.farTopics), of: cluster)
         self.refreshEndpoints(cluster)
     }
 
-    private mutating func setNames(_ names: [String], of cluster: String) {
+    private mutating func setNames(_ names: [String], far topics: [ViewTopic], of cluster: String) {
         let (added, dropped) = self.catalog.names.replace(names, of: cluster)
         for name in added { self.follow(.catalog(name)) }
         for name in dropped { self.unfollow(.catalog(name)) }
+        let (begun, ended) = self.catalog.farTopics.replace(topics, of: cluster)
+        for topic in begun { self.follow(.far(topic)) }
+        for topic in ended { self.unfollow(.far(topic)) }
     }
 
     mutating func refreshEndpoints(_ cluster: String) {
@@ -187,8 +190,20 @@ extension ProxyCore {
             guard let known = self.catalog.services[name]?.instances else { return nil }
             instances += known
         }
-        let problems = visibility.removeHidden(from: &instances, of: destination.targets)
-        var groups = self.endpoints(of: destination, named: cluster, visibility, among: instances)
+        var problems: Set<Problem> = visibility.removeHidden(
+            from: &instances, of: destination.targets.filter { self.farDatacenter(of: $0) == nil })
+        let candidates: [[CatalogService.Instance]] = destination.targets.map { target in
+            guard let datacenter = self.farDatacenter(of: target) else { return instances }
+            var far: [CatalogService.Instance] = self.farTopics(of: target).flatMap {
+                self.catalog.far[$0]?.instances ?? []
+            }
+            for var problem in visibility.at(datacenter).removeHidden(from: &far, of: [target]) {
+                problem.reason = "in the datacenter \(datacenter), \(problem.reason)"
+                problems.insert(problem)
+            }
+            return far
+        }
+        var groups = self.endpoints(of: destination, named: cluster, visibility, among: candidates)
         // A cluster has one server name, and a gateway takes it for the service that is meant. Sidecars ignore it. So gateways
         // count only for the first target that needs a name.
         let leading: Int? = groups.indices.first {
@@ -196,6 +211,8 @@ extension ProxyCore {
         }
         for position in groups.indices where position != leading { groups[position].gateways = [] }
         let lists = groups.map { $0.own + $0.gateways }
+        // An empty list would fail the calls to a new target for one round trip. The shell ends this wait.
+        if last == nil, lists.allSatisfy(\.isEmpty), self.awaitsFarInstances(cluster) { return nil }
         let hosts = lists.first { $0.contains(where: \.hasName) } ?? []
         var serverName: String? = last?.serverName
         if let leading {
@@ -232,12 +249,12 @@ extension ProxyCore {
     /// The endpoints of each target. A target whose filter exceeds its budget has none.
     private mutating func endpoints(
         of destination: Destination, named cluster: String, _ visibility: CatalogVisibility,
-        among instances: [CatalogService.Instance]
+        among candidates: [[CatalogService.Instance]]
     ) -> [(own: [MeshInstance], gateways: [MeshInstance])] {
         var groups: [(own: [MeshInstance], gateways: [MeshInstance])] = []
         var problem: Problem?
-        for (target, filter) in zip(destination.targets, destination.filters) {
-            let isShown: Bool = visibility.shows(service: target.service.service)
+        for (target, (filter, instances)) in zip(destination.targets, zip(destination.filters, candidates)) {
+            let isShown: Bool = visibility.at(self.farDatacenter(of: target)).shows(service: target.service.service)
             do throws(FilterError) {
                 groups.append(try self.endpoints(of: target, filter, among: isShown ? instances : []))
             } catch {
@@ -259,7 +276,6 @@ extension ProxyCore {
     private func endpoints(
         of target: MeshCluster.Target, _ filter: InstanceFilter, among instances: [CatalogService.Instance]
     ) throws(FilterError) -> (own: [MeshInstance], gateways: [MeshInstance]) {
-        guard sameName(target.service.datacenter, self.identity.datacenter) else { return ([], []) }
         let service = target.service.service
         func fitting(_ endpointKind: CatalogService.EndpointKind) throws(FilterError) -> [MeshInstance] {
             let healthy: [CatalogService.Instance] = instances.filter { $0.endpointKind == endpointKind }.compactMap {
@@ -270,7 +286,11 @@ extension ProxyCore {
         }
         if target.isOutside { return (try fitting(.plain(service)), []) }
         let own = try fitting(.mesh(service))
-        let gateways = target.port.isEmpty ? self.gateways(to: service) : []
+        guard target.port.isEmpty else { return (own, []) }
+        // The instances of a far target include only the gateways that lead to it.
+        let gateways: Set<String> =
+            self.farDatacenter(of: target) == nil
+            ? self.gateways(to: service) : Set(self.policy.gateways.map(\.name.asciiLowercased))
         // A gateway without a healthy instance behind it would keep the calls from the next failover target.
         if gateways.isEmpty { return (own, []) }
         if !self.policy.withDestination.contains(service), try fitting(.plain(service)).isEmpty { return (own, []) }
@@ -294,6 +314,7 @@ extension ProxyCore {
         }
         if position == before ?? 0 { return }
         details["target"] = destination.targets[position].service.service
+        details["remote"] = self.farDatacenter(of: destination.targets[position])
         let text =
             position == 0
             ? "a service has a healthy instance again: its traffic returns from the failover target"

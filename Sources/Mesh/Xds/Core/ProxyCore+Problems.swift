@@ -39,6 +39,7 @@ extension ProxyCore {
         case endpoints(String)
         /// The instances under one of the catalog's names.
         case instances(String)
+        case farInstances(ViewTopic)
     }
 
     /// Logs the problem unless it is known already.
@@ -86,6 +87,7 @@ extension ProxyCore {
         case .certificate(let reference): self.needs.users(of: .certificate(reference)).contains(id)
         case .tokenKeys(let source): self.needs.users(of: .source(.tokenKeys(source))).contains(id)
         case .filter(let cluster), .filterBudget(let cluster), .endpoints(let cluster): proxy.clusters[cluster] != nil
+        case .farInstances(let topic): self.catalog.farTopics.users(of: topic).contains { proxy.clusters[$0] != nil }
         case .instances(let name): self.catalog.names.users(of: name).contains { proxy.clusters[$0] != nil }
         }
     }
@@ -107,6 +109,10 @@ extension ProxyCore {
         let summary = "a proxy waits for a part of its configuration"
         var reasons = self.missingViews(of: proxy).filter { !$0.error.isRefusal }.map {
             "the agent does not get \($0.topic.text): \($0.error)"
+        }
+        for topic in proxy.clusters.keys.flatMap(self.catalog.farTopics.of) {
+            guard let error = self.problems.views[topic], let datacenter = topic.datacenter else { continue }
+            reasons.append("the agent does not get \(topic.local.text) from the datacenter \(datacenter): \(error)")
         }
         if self.secrets.trustDomain == nil {
             reasons.append(

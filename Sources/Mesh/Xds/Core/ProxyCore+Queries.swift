@@ -1,6 +1,7 @@
 import ClusterAPI
 import Logging
 import MeshPolicy
+import Units
 
 // Prepared queries as upstreams. Only servers have the queries and their tokens, so they execute them.
 
@@ -9,6 +10,8 @@ public struct QueryCall: Sendable, Hashable, Codable {
     /// The name or id, as written in the registration.
     public var name: String
     var accessors: Set<String>
+    /// The other datacenter that executes it. Nil for this one.
+    var datacenter: String?
 }
 
 struct QueryResult: Sendable, Equatable, Codable {
@@ -22,6 +25,8 @@ struct QueryResult: Sendable, Equatable, Codable {
     /// In lower case. Nil until the query has found an instance.
     var service: String?
     var instances: Set<Instance> = []
+    /// The other datacenter that has the instances. Nil for this one.
+    var datacenter: String?
 }
 
 /// The outcome of one execution.
@@ -32,11 +37,10 @@ struct QueryAnswer: Sendable {
 }
 
 extension ProxyCore {
-    /// - Parameter accessor: nil for a stream that has ended.
-    mutating func setAccessor(_ accessor: String?, of stream: UInt64, at id: String) {
-        self.proxies[id]?.accessors[stream] = accessor
+    /// Call this when the tokens of a proxy may have changed.
+    mutating func outdateQueries(of id: String) {
         guard let proxy = self.proxies[id], let call = proxy.queries.first,
-            call.accessors != Set(proxy.accessors.values)
+            call.accessors != proxy.accessors
         else { return }
         // No stream may get what was made for other rights.
         self.proxies[id]?.resources = nil
@@ -47,13 +51,18 @@ extension ProxyCore {
     /// Follows the queries of the proxy's registration.
     mutating func updateQueries(of id: String) {
         guard let proxy = self.proxies[id] else { return }
-        let calls: [QueryCall] = proxy.registration.upstreams
-            .filter { $0.isQuery && ($0.datacenter.isEmpty || sameName($0.datacenter, self.identity.datacenter)) }
-            .map { QueryCall(name: $0.service, accessors: Set(proxy.accessors.values)) }
+        let calls: [QueryCall] = proxy.registration.upstreams.filter(\.isQuery).compactMap { upstream in
+            let far: String? = upstream.datacenter(otherThan: self.identity.datacenter)
+            if let far, !self.datacenters.contains(far) { return nil }
+            return QueryCall(name: upstream.service, accessors: proxy.accessors, datacenter: far)
+        }
         if calls == proxy.queries { return }
         for old in proxy.queries {
             // A stream has ended. The others may still see what they have.
-            for call in calls where call.name == old.name && call.accessors.isSubset(of: old.accessors) {
+            for call in calls
+            where call.name == old.name && call.datacenter == old.datacenter
+                && call.accessors.isSubset(of: old.accessors)
+            {
                 self.queryResults[call] = self.queryResults[call] ?? self.queryResults[old]
             }
         }
@@ -80,7 +89,9 @@ extension ProxyCore {
         }
         let last: QueryResult = self.queryResults[call] ?? self.saved.queries?[call] ?? QueryResult()
         var result: QueryResult = answer.result ?? last
-        if self.isSettling, answer.problem == nil, result.service == last.service {
+        if self.isSettling, answer.problem == nil, result.service == last.service, last.datacenter == nil,
+            result.datacenter == nil
+        {
             // The catalog may not have this node's instances again yet.
             result.instances.formUnion(
                 (self.saved.queries?[call]?.instances ?? []).intersection(last.instances).filter {
@@ -88,7 +99,7 @@ extension ProxyCore {
                 })
         }
         // Another service means another cluster, and that would close the connections to the old one.
-        if result.instances.isEmpty { result.service = last.service }
+        if result.instances.isEmpty { (result.service, result.datacenter) = (last.service, last.datacenter) }
         if self.queryResults.updateValue(result, forKey: call) == result { return self.finish() }
         if result.instances.isEmpty, answer.problem == nil {
             self.direct(
@@ -104,9 +115,10 @@ extension ProxyCore {
     func queriedEndpoints(of proxy: Proxy) -> [EncodedResource] {
         (proxy.snapshot?.upstreams ?? []).filter { !$0.query.isEmpty }.compactMap { upstream in
             var found: [QueryResult.Instance] = []
-            if let call = proxy.queries.first(where: { $0.name == upstream.query }),
-                let result = self.queryResults[call],
-                sameName(upstream.identity.datacenter, self.identity.datacenter)
+            if let call = proxy.queries.first(where: {
+                $0.name == upstream.query && $0.datacenter == upstream.queryDatacenter
+            }),
+                let result = self.queryResults[call]
             {
                 found = result.instances.sorted { ($0.node, $0.id) < ($1.node, $1.id) }
             }
@@ -114,5 +126,12 @@ extension ProxyCore {
                 of: upstream.cluster,
                 found.map { MeshInstance(address: $0.place.address, port: $0.place.port, weight: $0.weight) })
         }
+    }
+}
+
+extension ProxyRegistration.Upstream {
+    /// In lower case. Nil if the upstream names none, or this one.
+    func datacenter(otherThan own: String) -> String? {
+        self.datacenter.isEmpty || sameName(self.datacenter, own) ? nil : self.datacenter.asciiLowercased
     }
 }

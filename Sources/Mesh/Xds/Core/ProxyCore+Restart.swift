@@ -19,6 +19,7 @@ extension ProxyCore {
         (self.saved, self.gates.all, self.secrets.tokenKeys) = (views, views.gates ?? [:], views.tokenKeys)
         self.secrets.unclaimedKeys = Set(self.secrets.tokenKeys.keys)
         self.chains = views.chains ?? [:]
+        self.datacenters = Set((views.far ?? [:]).keys)
     }
 
     /// The catalog alone counts from the next state of each topic on.
@@ -65,13 +66,14 @@ extension ProxyCore {
         }
     }
 
-    /// Adds everything but the topics. Call `stored` when the result is on disk.
+    /// Adds everything but this datacenter's topics. Call `stored` when the result is on disk.
     public func complete(_ views: inout CachedViews) -> [ProxyDirective] {
         views.tokenKeys = self.secrets.tokenKeys.filter {
             self.isSettling || !self.secrets.unclaimedKeys.contains($0.key)
         }
         views.gates = self.gates.all.filter { self.isSettling || self.isRegistered($0.key) }
         views.keep(self.chains)
+        self.keepFarViews(in: &views)
         // Proxies may not have connected again yet.
         views.queries = self.queryResults.merging(self.isSettling ? self.saved.queries ?? [:] : [:]) { new, _ in new }
         views.overview = self.catalog.overview ?? (self.isSettling ? self.saved.overview : nil)

@@ -19,6 +19,9 @@ extension ProxyCore {
         var names = Needs<String>()
         /// The instances under these names.
         var services: [String: CatalogService] = [:]
+        /// The topics of other datacenters that each cluster needs.
+        var farTopics = Needs<ViewTopic>()
+        var far: [ViewTopic: FarView] = [:]
     }
 
     /// Keeps the reason why a topic is unknown. Nil means that a state has come again.
@@ -93,7 +96,7 @@ extension ProxyCore {
         else { return [] }
         let service = CatalogService(registry.health(ofService: name).value + self.awaited(name, in: registry))
         self.catalog.services[name] = service
-        self.reportHostNames(among: service.all, of: name)
+        self.reportHostNames(among: service.all, of: name, as: .instances(name))
         self.outdateRedirected(for: service, before: before)
         self.work.isUnsaved = true
         for cluster in self.catalog.names.users(of: name).sorted() { self.refreshEndpoints(cluster) }
@@ -101,13 +104,13 @@ extension ProxyCore {
     }
 
     /// Envoy accepts only IP addresses as endpoints.
-    private mutating func reportHostNames(among instances: [ServiceHealth], of name: String) {
+    mutating func reportHostNames(among instances: [ServiceHealth], of name: String, as concern: Concern) {
         let named = instances.first {
             (!$0.service.kind.isEmpty || $0.service.isMeshNative) && MeshInstance(outside: $0)?.hasName == true
         }
-        guard let named else { return self.clear(.instances(name)) }
+        guard let named else { return self.clear(concern) }
         self.raise(
-            .instances(name),
+            concern,
             Problem(
                 summary: "an instance in the mesh gets no calls from Envoy", service: name, node: named.node.name,
                 reason: "the address of \"\(named.service.id)\" on \(named.node.name) is a host name. "

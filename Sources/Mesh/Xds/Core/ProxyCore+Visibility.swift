@@ -13,6 +13,9 @@ struct CatalogVisibility: Sendable {
 
     var isLimited: Bool { !self.callers.isEmpty }
 
+    /// - Parameter datacenter: nil for this one.
+    func at(_ datacenter: String?) -> Self { Self(callers: self.callers.mapValues { $0.at(datacenter) }) }
+
     func shows(service: String) -> Bool { self.callers.values.allSatisfy { $0.permits(.read(.service, service)) } }
 
     func shows(_ instance: ServiceHealth) -> Bool { self.callers.values.allSatisfy { instance.isVisible(to: $0) } }
@@ -64,8 +67,11 @@ extension ProxyCore {
     mutating func setCaller(_ caller: Caller?, of stream: UInt64, at id: String) {
         // A terminating gateway has only the services that it may represent. It gets their keys, and so their instances, too.
         guard let proxy = self.proxies[id], proxy.registration.kind != .terminatingGateway else { return }
-        self.setAccessor(caller?.accessor, of: stream, at: id)
-        let (before, limited) = (proxy.visibility.callers[stream], caller.flatMap { $0.seesCatalog ? nil : $0 })
+        self.proxies[id]?.callers[stream] = caller
+        self.outdateQueries(of: id)
+        let seesAll: Bool =
+            caller?.seesCatalog == true && self.datacenters.allSatisfy { caller?.at($0).seesCatalog == true }
+        let (before, limited): (Caller?, Caller?) = (proxy.visibility.callers[stream], seesAll ? nil : caller)
         if before === limited { return }
         self.proxies[id]?.visibility.callers[stream] = limited
         if before?.wire == limited?.wire { return }

@@ -1,3 +1,4 @@
+import AccessPolicy
 import ClusterAPI
 import LocalAgent
 import MeshPolicy
@@ -21,6 +22,8 @@ public struct ProxyCore: Sendable {
     var registrations = Registrations()
     var policy = KnownPolicy()
     var catalog = Catalog()
+    /// The other datacenters to which there is a link.
+    var datacenters: Set<String> = []
     var secrets = Secrets()
     var queryResults: [QueryCall: QueryResult] = [:]
     var gates: GateHistory
@@ -81,8 +84,10 @@ public struct ProxyCore: Sendable {
         /// The reasons for which the proxy waited at the last look. True if the log has one.
         var waits: [Problem: Bool] = [:]
         var lookups = HostLookups()
-        /// The public name of each stream's token.
-        var accessors: [UInt64: String] = [:]
+        /// By stream. Empty for a terminating gateway.
+        var callers: [UInt64: Caller] = [:]
+        /// The public names of the streams' tokens.
+        var accessors: Set<String> { Set(self.callers.values.map(\.accessor)) }
         var queries: [QueryCall] = []
 
         var needs: [Need] {
@@ -146,6 +151,7 @@ public struct ProxyCore: Sendable {
     mutating func follow(_ source: ProxySource) {
         if self.isStopping { return }
         if case .catalog(let name) = source { self.catalog.services[name] = CatalogService() }
+        if case .far(let topic) = source { self.beginFarView(topic) }
         if case .tokenKeys(let keys) = source { self.secrets.unclaimedKeys.remove(keys) }
         self.direct(.follow(source))
     }
@@ -162,6 +168,9 @@ public struct ProxyCore: Sendable {
         case .catalog(let name):
             (self.catalog.services[name], self.problems.views[.service(named: name)]) = (nil, nil)
             self.clear(.instances(name))
+        case .far(let topic):
+            (self.catalog.far[topic], self.problems.views[topic]) = (nil, nil)
+            self.clear(.farInstances(topic))
         case .query(let call):
             self.queryResults[call] = nil
             self.clear(.query(call))

@@ -1,6 +1,7 @@
 import LocalAgent
 import Logging
 import MeshPolicy
+import Registry
 
 /// An action for the shell of `ProxyCore`.
 public enum ProxyDirective: Sendable {
@@ -32,6 +33,8 @@ public enum ProxySource: Hashable, Sendable {
     case leaf(String)
     /// The instances under one of the catalog's names, in lower case.
     case catalog(String)
+    /// The instances of a service in another datacenter.
+    case far(ViewTopic)
     /// The services of the mesh.
     case directory
     /// All services of the catalog. This view is as large as the catalog.

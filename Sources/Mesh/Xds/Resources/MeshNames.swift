@@ -99,8 +99,8 @@ enum MeshName {
     /// The same service in another datacenter has its own route.
     static func route(to upstream: ProxySnapshot.Upstream, from own: ServiceIdentity) -> String {
         if !upstream.address.isEmpty { return upstream.cluster }
-        let isHere = sameName(upstream.identity.datacenter, own.datacenter)
-        return isHere ? upstream.service : "\(upstream.service).\(upstream.identity.datacenter)"
+        let datacenter: String = upstream.failedOverFrom ?? upstream.identity.datacenter
+        return sameName(datacenter, own.datacenter) ? upstream.service : "\(upstream.service).\(datacenter)"
     }
 
     static func listener(_ name: String, _ address: String, _ port: Int) -> String { "\(name):\(address):\(port)" }

@@ -51,6 +51,7 @@ struct SettingsScene {
     func snapshots() throws -> [String: ProxySnapshot] {
         let registry = try Registry(entries: self.entries)
         var facts = MeshFacts(trustDomain: trustDomain, datacenter: "dc1", fallback: .deny)
+        facts.linked = ["dc2"]
         facts.callable = ["api"]
         facts.places["api", default: .init()].instances = [.init(address: "10.0.0.9", port: 21_000)]
         var snapshots: [String: ProxySnapshot] = [:]

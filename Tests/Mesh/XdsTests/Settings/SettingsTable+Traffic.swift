@@ -129,20 +129,23 @@ extension SettingsTable {
         entry {"Kind":"service-resolver","Name":"api","Redirect":{"Service":"other"}}
         obeyed Redirect.Service "shop"
         obeyed Redirect.ServiceSubset "v2"
-        warned Redirect.Datacenter "dc2"
+        obeyed Redirect.Datacenter "dc2"
+        warned Redirect.Datacenter "dc9"
         refused Redirect.Peer "far"
         warned ConnectTimeout "7s"
         \#(Self.resolver(#""Failover":{"*":{"Service":"other"}}"#))
         obeyed Failover.Service "shop"
         obeyed Failover.ServiceSubset "v2"
-        warned Failover.Datacenters ["dc2"]
+        obeyed Failover.Datacenters ["dc2"]
+        warned Failover.Datacenters ["dc9"]
         always Failover.Policy.Mode "sequential"
         refused Failover.Policy.Mode "order-by-locality"
         refused Failover.Policy.Regions ["a"]
         \#(Self.resolver(#""Failover":{"*":{"Targets":[{"Service":"other"}]}}"#))
         obeyed Failover.Targets.Service "shop"
         obeyed Failover.Targets.ServiceSubset "v2"
-        warned Failover.Targets.Datacenter "dc2"
+        obeyed Failover.Targets.Datacenter "dc2"
+        warned Failover.Targets.Datacenter "dc9"
         refused Failover.Targets.Peer "far"
         \#(Self.resolver(#""LoadBalancer":{"Policy":"least_request"}"#))
         obeyed LoadBalancer.LeastRequestConfig.ChoiceCount 7

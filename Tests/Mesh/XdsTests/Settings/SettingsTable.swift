@@ -320,7 +320,8 @@ enum SettingsTable {
         warned Upstreams.DestinationNamespace "team"
         always Upstreams.DestinationNamespace "default"
         warned Upstreams.DestinationPartition "team"
-        warned Upstreams.Datacenter "dc2"
+        obeyed Upstreams.Datacenter "dc2"
+        warned Upstreams.Datacenter "dc9"
         obeyed Upstreams.LocalBindAddress "10.0.0.7"
         obeyed Upstreams.LocalBindPort 7
         warned Upstreams.LocalBindPort 70000

@@ -1,0 +1,105 @@
+import ClusterAPI
+import MeshPolicy
+import Registry
+
+// Targets in other datacenters. Their instances are called directly, at their WAN addresses. A datacenter that does not answer
+// keeps its last instances, or has none.
+
+extension ProxyCore {
+    /// A followed topic of another datacenter.
+    struct FarView {
+        /// The last rows, to be saved. Nil if none have come.
+        var registry: Registry?
+        /// Nil until the first attempt to get the rows has ended.
+        var instances: [CatalogService.Instance]?
+    }
+
+    /// Adds linked datacenters. A missing name removes nothing, because a node that starts knows none.
+    public mutating func link(_ names: [String]) -> [ProxyDirective] {
+        if names.allSatisfy(self.datacenters.contains) { return [] }
+        self.datacenters.formUnion(names)
+        return self.linksChanged()
+    }
+
+    /// A server has said that there is no link to this datacenter.
+    public mutating func unlink(_ name: String) -> [ProxyDirective] {
+        if self.datacenters.remove(name) == nil { return [] }
+        self.saved.far?[name] = nil
+        return self.linksChanged()
+    }
+
+    private mutating func linksChanged() -> [ProxyDirective] {
+        // A token may have fewer rights there.
+        for (id, proxy) in self.proxies.sorted(by: { $0.key < $1.key }) {
+            for stream in proxy.streams { self.setCaller(proxy.callers[stream], of: stream, at: id) }
+        }
+        self.work.isUnsaved = true
+        self.buildAll()
+        self.lookForAll()
+        return self.finish()
+    }
+
+    /// Nil for a target in this datacenter.
+    func farDatacenter(of target: MeshCluster.Target) -> String? {
+        sameName(target.service.datacenter, self.identity.datacenter) ? nil : target.service.datacenter
+    }
+
+    /// Empty unless the target is in a linked datacenter.
+    func farTopics(of target: MeshCluster.Target) -> [ViewTopic] {
+        guard let datacenter = self.farDatacenter(of: target), self.datacenters.contains(datacenter) else { return [] }
+        let service: String = target.service.service
+        var topics: [ViewTopic] = [.meshService(named: service)]
+        // A terminating gateway counts only while an instance behind it is healthy.
+        if self.policy.gateways.contains(where: { $0.link(to: service, isInMesh: false) != nil }) {
+            topics.append(.service(named: service))
+        }
+        return topics.map { $0.at(datacenter) }
+    }
+
+    func awaitsFarInstances(_ cluster: String) -> Bool {
+        self.catalog.farTopics.of(cluster).contains { self.catalog.far[$0]?.instances == nil }
+    }
+
+    /// The saved rows stand in at once, so an Envoy that connects again keeps its endpoints.
+    mutating func beginFarView(_ topic: ViewTopic) {
+        self.catalog.far[topic] = FarView()
+        if let rows = self.saved.far?[topic.datacenter ?? ""]?[topic.local] { self.setRows(rows, of: topic) }
+    }
+
+    /// - Parameter registry: nil if the first attempt has failed.
+    public mutating func update(_ registry: Registry?, far topic: ViewTopic) -> [ProxyDirective] {
+        guard let before = self.catalog.far[topic] else { return [] }
+        if let registry {
+            self.setRows(registry, of: topic)
+            self.work.isUnsaved = true
+        } else if before.instances == nil {
+            self.catalog.far[topic]?.instances = []
+        }
+        for cluster in self.catalog.farTopics.users(of: topic).sorted() { self.refreshEndpoints(cluster) }
+        return self.finish()
+    }
+
+    private mutating func setRows(_ registry: Registry, of topic: ViewTopic) {
+        let name: String = String(decoding: topic.local.key, as: UTF8.self)
+        let rows: [ServiceHealth] =
+            if case .meshService = topic.local {
+                registry.meshEndpoints(of: name).value
+            } else {
+                registry.health(ofService: name).value.filter { $0.service.kind.isEmpty && !$0.service.isMeshNative }
+            }
+        self.catalog.far[topic] = FarView(
+            registry: registry, instances: rows.compactMap { CatalogService.Instance($0, isFar: true) })
+        self.reportHostNames(among: rows.map { $0.translated(if: true) }, of: name, as: .farInstances(topic))
+    }
+
+    func keepFarViews(in views: inout CachedViews) {
+        for name in self.datacenters.sorted() {
+            var kept = CachedViews()
+            for (topic, view) in self.catalog.far where topic.datacenter == name {
+                if let registry = view.registry { kept.keep(registry, of: topic.local) }
+            }
+            if self.isSettling, let old = self.saved.far?[name] { kept.keepOthers(from: old) }
+            views.keep(kept, of: name)
+        }
+    }
+}
