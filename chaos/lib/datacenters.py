@@ -1,7 +1,7 @@
 """Two datacenters, joined over a bad line.
 
 The cluster of the run is dc2: it has the data of the history, and the usual faults and checks. The primary dc1 has no
-faults of its own. Its nodes are numbered from 11 on. Its clients add `?dc=dc2`, with a token that only dc2 knows.
+faults of its own. Its nodes are numbered from 11 on. Its clients add `?dc=dc2`, and all have the same global token.
 """
 
 import concurrent.futures
@@ -16,10 +16,12 @@ from typing import Any
 import clients
 import faults
 import production
+import replication
 from proxy_control import ProxyControl
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[2] / "cluster/lib"))
 import harness
+from harness.names import Resolution, resolve
 
 #: Milliseconds, and percent of the packets, in each direction.
 DELAY, LOSS = 50, 1
@@ -30,6 +32,7 @@ HELD = 3
 #: Successful far reads, and writes, for each second of faults.
 FLOOR = 2
 CUTS = ("drop", "reset", "replies")
+DNS_PORT = 8600
 
 
 def ask(node: Any, method: str, path: str) -> tuple[int, bytes, float]:
@@ -42,15 +45,20 @@ def ask(node: Any, method: str, path: str) -> tuple[int, bytes, float]:
     return status, body[:300], time.monotonic() - began
 
 
+def resolve_far(node: Any) -> Resolution:
+    return resolve(node.address, DNS_PORT, f"{clients.NODE}.node.dc2.consul", LOCAL)
+
+
 class Datacenters:
     def __init__(self, run: Any, home: Any) -> None:
         """`home` is a second `Run`, which only starts and checks dc1."""
         self.run, self.home = run, home
         home.datacenter, home.first, home.complaints = "dc1", 11, run.complaints
         self.over = threading.Event()
-        self.writer = threading.Thread(target=self.write_locally, daemon=True)
+        self.writer = threading.Thread(target=self.work_in_dc1, daemon=True)
         self.cuts = 0
         self.before_cuts = [0, 0]
+        self.copy: replication.Replication | None = None
 
     @property
     def nodes(self) -> list[Any]:
@@ -72,8 +80,13 @@ class Datacenters:
         primary, secondary = (production.api(side.members()[0]) for side in (self.home, run))
         # New servers need a moment until they know each other's versions.
         made = harness.eventually(lambda: primary.put("/v1/operator/datacenter/token", {"Name": "dc2"}), pause=1)
-        harness.eventually(lambda: secondary.put("/v1/operator/datacenter/join", {"Token": made["Token"]}), pause=1)
+        wish = {"Token": made["Token"], "Replace": True}
+        harness.eventually(lambda: secondary.put("/v1/operator/datacenter/join", wish), pause=1)
+        run.client_token = self.home.client_token
         self.wait_for_link()
+        self.copy = replication.Replication(run, self.home.members()[0])
+        self.copy.measure()
+        harness.eventually(lambda: all(resolve_far(node).count for node in self.nodes), what="dc1 resolves a far name")
         return {node.address: "dc2" for node in self.nodes}
 
     def wait_for_link(self, *, both_ways: bool = True) -> None:
@@ -104,8 +117,10 @@ class Datacenters:
             self.run.network.lose(self, *pair, LOSS)
         self.run.network.apply()
         self.writer.start()
+        assert self.copy
+        self.copy.start()
 
-    def write_locally(self) -> None:
+    def work_in_dc1(self) -> None:
         turns = itertools.cycle(self.nodes)
         while not self.over.wait(0.05):
             node = next(turns)
@@ -114,12 +129,18 @@ class Datacenters:
             if (status != 200 or took > LOCAL) and not self.over.is_set():
                 self.run.complain(f"a local write at {node.name} got {status} {body!r} after {took:.1f} s")
                 return
+            if not (found := resolve_far(node)).count and not self.over.is_set():
+                self.run.complain(f"DNS at {node.name} has lost a name of dc2: {found}")
+                return
+            self.run.facts["far DNS answers"] += 1
 
     def heal(self) -> None:
         for what, now, then in zip(("reads", "writes"), self.run.crowd.far_counts(), self.before_cuts, strict=True):
             self.run.facts[f"far {what} between faults"] = now - then
         self.home.heal()
         self.wait_for_link()
+        assert self.copy
+        self.copy.finish()
 
     def settle(self) -> None:
         self.over.set()
@@ -136,12 +157,15 @@ class Datacenters:
 
     def kill(self) -> None:
         self.over.set()
+        if self.copy:
+            self.copy.over.set()
         for node in self.nodes:
             node.kill()
 
     def shortfalls(self, seconds: int) -> list[str]:
         floors = dict.fromkeys(("far reads between faults", "far writes between faults"), FLOOR * seconds)
         floors["faults: cut-datacenters"] = len(CUTS)
+        floors |= {"copy: states seen": seconds // 4, "far DNS answers": FLOOR * seconds}
         facts = self.run.facts
         return [
             f"{facts[name]} {name}, at least {need} are needed" for name, need in floors.items() if facts[name] < need

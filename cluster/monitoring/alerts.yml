@@ -83,6 +83,14 @@ groups:
           summary: A server has no active link to the datacenter {{ $labels.remote }}.
           action: Run `serai datacenter list` for the reason, and `serai doctor` in both datacenters.
 
+      - alert: SeraiDatacenterCopyStale
+        expr: min by (job, datacenter) (serai_datacenter_copy_current) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Changes of tokens and config entries do not arrive from the primary datacenter.
+          action: Run `serai datacenter list` for the reason. If the copy is held, see `serai datacenter accept -dry-run`.
+
   - name: serai-nodes
     rules:
       - alert: SeraiNodeDown

@@ -458,6 +458,21 @@ tests:
               summary: A server has no active link to the datacenter dc2.
               action: Run `serai datacenter list` for the reason, and `serai doctor` in both datacenters.
 
+  # A copy may be behind for some minutes.
+  - interval: 1m
+    input_series:
+      - series: serai_datacenter_copy_current{job="serai", instance="s1"}
+        values: 1x1 0x3 1x3 0x9
+    alert_rule_test:
+      - {alertname: SeraiDatacenterCopyStale, eval_time: 5m, exp_alerts: []}
+      - alertname: SeraiDatacenterCopyStale
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {job: serai, severity: warning}
+            exp_annotations:
+              summary: Changes of tokens and config entries do not arrive from the primary datacenter.
+              action: Run `serai datacenter list` for the reason. If the copy is held, see `serai datacenter accept -dry-run`.
+
   # Vault may be sealed for ten minutes.
   - interval: 1m
     input_series:

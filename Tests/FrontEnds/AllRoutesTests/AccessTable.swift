@@ -238,6 +238,8 @@ extension AccessRow {
         .init("PUT /v1/operator/datacenter/token", "operator:write, acl:write", answer: nil),
         .init("PUT /v1/operator/datacenter/join", "operator:write, acl:write", answer: nil),
         .init("PUT /v1/operator/datacenter/leave", "operator:write", answer: nil),
+        .init("PUT /v1/operator/datacenter/accept", "operator:write, acl:write", answer: nil),
+        .init("PUT /v1/operator/datacenter/promote", "operator:write, acl:write", answer: nil),
         .init("PUT /v1/operator/datacenter/link/*", "operator:write, acl:write", answer: nil),
         .init("DELETE /v1/operator/datacenter/link/*", "operator:write", answer: nil),
         .init("GET /v1/operator/keyring", "keyring:read", answer: nil),

@@ -12,6 +12,7 @@ import re
 
 import pages
 import pytest
+from datacenters import KEYS, Datacenter, running
 from harness import Token
 from harness.tofu import Tofu
 from identity_provider import IdentityProvider
@@ -235,3 +236,18 @@ def test_the_provider_logs_in_with_a_jwt(cluster, issuer):
     tofu.write({"resource": {"consul_keys": {"a": {"key": [{"path": "shop/by", "value": "pipeline"}]}}}}, "keys")
     tofu.apply()
     assert agent.ask("/v1/kv/shop/by?raw").text == "pipeline"
+
+
+def test_resources_and_data_sources_act_in_the_datacenter_that_they_name(folder):
+    with running(Datacenter(folder, 2, agents=1), Datacenter(folder, 3)) as (home, far):
+        far.join(home)
+        token = home.token(KEYS + '\nnode_prefix "" { policy = "read" }\nagent_prefix "" { policy = "read" }')
+        tofu = Tofu(folder / "tofu", home.agent().environment(token))
+        keys = {"datacenter": far.name, "path_prefix": "app/", "subkeys": {"colour": "blue"}}
+        nodes = {"query_options": [{"datacenter": far.name}]}
+        tofu.write({"resource": {"consul_key_prefix": {"far": keys}}, "data": {"consul_nodes": {"far": nodes}}})
+        tofu.init()
+        tofu.apply()
+        assert tofu.plan() == []
+        assert [one.agent().ask("/v1/kv/app/colour").status for one in (home, far)] == [404, 200]
+        assert [row["address"] for row in tofu.state()["data.consul_nodes.far"]["nodes"]] == [far.agent().host]

@@ -74,7 +74,9 @@ def test_a_write_whose_response_is_lost_is_applied_once(folder):
 
         # The creation of a token has no number, so it is not repeated.
         count = len(there.get("/v1/acl/tokens"))
-        answer = write_and_cut("/v1/acl/token", "PUT", {}, lambda: len(there.get("/v1/acl/tokens")) > count)
+        answer = write_and_cut(
+            "/v1/acl/token", "PUT", {"Local": True}, lambda: len(there.get("/v1/acl/tokens")) > count
+        )
         assert answer.status == 500 and answer.text.startswith("outcome unknown"), answer
         assert len(there.get("/v1/acl/tokens")) == count + 1
 

@@ -36,6 +36,7 @@ NODE_ROUTES = [
 CHANGING = {
     "/v1/internal/acl/dry-run", "/v1/internal/acl/unused", "/v1/internal/server", "/v1/operator/autopilot/health",
     "/v1/operator/autopilot/state", "/v1/operator/datacenters", "/v1/operator/servers",
+    "/v1/acl/replication",
 }  # fmt: skip
 #: The end of a target, by the end of its route. Each other `*` stands for `web`.
 ENDS = {
@@ -84,7 +85,7 @@ def reader(pair):
 @pytest.fixture(scope="module")
 def writer(far):
     """dc1 does not know it."""
-    return far.token(KEYS)
+    return far.token(KEYS, Local=True)
 
 
 def fill(cluster):
@@ -98,21 +99,21 @@ def fill(cluster):
         "/v1/catalog/register",
         {"Node": "machine", "Address": f"{cluster.setting.subnet}.50", "Service": service, "Check": check},
     )
-    put("/v1/config", {"Kind": "service-defaults", "Name": "web", "Meta": {"mark": mark}})
-    put("/v1/connect/intentions/exact?source=shop&destination=web", {"Action": "allow", "Description": mark})
     cluster.agent().post("/v1/query", {"Name": "web", "Service": {"Service": "web", "Tags": [mark]}})
     return {
         "/session/info/*": put("/v1/session/create", {"Name": mark, "Node": "machine", "NodeChecks": [mark]})["ID"],
-        "/policy/*": put("/v1/acl/policy", {"Name": "web", "Description": mark})["ID"],
-        "/role/*": put("/v1/acl/role", {"Name": "web", "Description": mark})["ID"],
-        "/token/*": cluster.token(Description=mark).accessor,
+        "/token/*": cluster.token(Description=mark, Local=True).accessor,
     }
 
 
 @pytest.fixture(scope="module", autouse=True)
 def ends(home, far):
     fill(home)
-    return ENDS | fill(far)
+    put = far.agent().put
+    put("/v1/config", {"Kind": "service-defaults", "Name": "web"})
+    put("/v1/connect/intentions/exact?source=shop&destination=web", {"Action": "allow"})
+    shared = {f"/{kind}/*": put(f"/v1/acl/{kind}", {"Name": "web"})["ID"] for kind in ("policy", "role")}
+    return ENDS | shared | fill(far)
 
 
 def with_query(target, *parts):
@@ -192,18 +193,18 @@ def test_keys_are_written_there_with_the_rights_of_there(node, home, far, writer
     )
     assert len(far.agent().get(f"{key}?keys")) == 2 and node.ask(f"{key}?keys").status == 404
     assert node.ask("/v1/kv/other?dc=dc2", "PUT", "1", token=writer).status == 403
-    for token in (Token(), home.operator):
+    for token in (Token(), home.token(KEYS, Local=True)):
         assert node.ask(f"{key}?dc=dc2", "DELETE", token=token).status == 403
     node.delete(f"{key}?recurse&dc=dc2", token=writer)
     assert far.agent().ask(f"{key}?keys").status == 404
 
 
-def test_entries_and_policies_are_written_there(node, pair, far):
+def test_entries_and_policies_for_the_secondary_return_to_the_primary(node, pair, far):
     token = shared_token(f'acl = "write"\nservice "{node}" {{ policy = "write" }}', *pair)
     node.put("/v1/config?dc=dc2", {"Kind": "service-defaults", "Name": node.name}, token=token)
     node.put("/v1/acl/policy?dc=dc2", {"Name": node.name}, token=token)
     for path in (f"/v1/config/service-defaults/{node}", f"/v1/acl/policy/name/{node}"):
-        assert far.agent().ask(path).ok and not node.ask(path).ok
+        assert far.agent().ask(path).ok and node.ask(path).ok
 
 
 def test_a_session_needs_a_node_of_there(node, far):
@@ -272,7 +273,7 @@ def test_a_long_list_and_a_snapshot_arrive_whole(node, far, writer, folder):
 
 def test_a_local_token_does_not_travel(node, home, far):
     token = home.token(KEYS, Local=True)
-    far.token(KEYS, SecretID=token.secret)
+    far.token(KEYS, SecretID=token.secret, Local=True)
     for query, headers in (
         ("", {"X-Consul-Token": token.secret}),
         ("", {"Authorization": f"Bearer {token.secret}"}),
@@ -321,7 +322,7 @@ def test_metrics_and_the_doctor_show_a_working_link(home):
 
 @pytest.mark.parametrize("mode", ["", "&stale", "&cached", "&consistent"])
 def test_a_token_need_not_exist_at_home(home, far, mode):
-    token = far.token(CATALOG)
+    token = far.token(CATALOG, Local=True)
     for node in home.nodes:
         for path in ("catalog/services", "catalog/service/web", "health/service/web"):
             assert "only-dc2" in node.ask(f"/v1/{path}?dc=dc2{mode}", token=token).text

@@ -49,7 +49,7 @@ def test_commands_and_watches_act_in_the_datacenter_that_they_name(linked, folde
     assert [row["Name"] for row in json.loads(far.serai("datacenter", "leave", "-format=json").stdout)] == ["dc2"]
 
 
-def test_a_suspended_and_a_failing_link_are_found(linked, folder):
+def test_a_suspended_link_a_held_copy_and_a_failing_link_are_found(linked, folder):
     first, near, far = linked
     near.serai("snapshot", "save", folder / "backup")
     near.serai("datacenter", "remove", "dc2")
@@ -58,6 +58,9 @@ def test_a_suspended_and_a_failing_link_are_found(linked, folder):
     assert re.search(r"dc2 +secondary +suspended", said)
     near.serai("datacenter", "resume", "dc2")
     eventually(lambda: up(near) == [1])
+    said = advice.follow(first, far, doctor.finds(far, "datacenter-copy", "dc2", Command="accept"))
+    assert "With the records of dc1: 0 removed" in said
+    assert re.search(r"(?m)^serai_datacenter_copy_current\S* 0", far.ask("/v1/agent/metrics?format=prometheus").text)
     far.kill()
     said = advice.follow(first, near, doctor.finds(near, "datacenter-unhealthy", "dc2", Summary="can't be reached"))
     assert re.search(r"dc2 +secondary +failing", said) and "Error: dc2: " in said

@@ -1,4 +1,4 @@
-# takes: 15 s
+# takes: 25 s
 """Follows docs/guides/datacenters.md."""
 
 import re
@@ -30,24 +30,29 @@ def test_a_pair_on_one_machine(folder):
     assert not home.exists()
 
 
-def test_two_clusters_join_share_a_token_and_part(folder):
+def test_two_clusters_join_share_a_token_swap_roles_and_part(folder):
     with (
         running(Datacenter(folder, 1, agents=1), Datacenter(folder, 2, agents=1)) as (first, second),
         Terminal.at(first.agent(), folder / "first") as at_first,
         Terminal.at(second.agent(), folder / "second") as at_second,
     ):
-        at_first.follow(PAGE.block("serai datacenter token"))
-        (at_first.folder / "dc2.token").rename(at_second.folder / "dc2.token")
-        assert "dc1" in at_second.run(PAGE.block("serai datacenter join").code)
-        first.reaches(second)
-
-        secret = first.token(services=["web"]).secret
-        for terminal in (at_first, at_second):
-            terminal.run(f"SECRET={secret}")
-        at_second.follow(PAGE.block("serai acl token create"))
-        assert second.agent().host in at_first.run(PAGE.block("serai catalog nodes").code)
-
         for one in (first, second):
             one.expect(LINK_WARNINGS)
-        at_second.run(PAGE.span("serai datacenter leave"))
-        first.sees(second, None)
+        at_first.follow(PAGE.block("serai datacenter token"))
+        (at_first.folder / "dc2.token").rename(at_second.folder / "dc2.token")
+        assert "-replace" in at_second.run(f"! {PAGE.span('serai datacenter join dc2')} 2>&1")
+        assert "dc1" in at_second.run(PAGE.block("serai datacenter join").code)
+        second.operate_with(first.operator)
+        at_second.run(f"export CONSUL_HTTP_TOKEN={first.operator.secret}")
+        assert "current" in at_second.run(PAGE.span("serai datacenter list"))
+        first.reaches(second)
+
+        made = at_second.run(PAGE.block("serai acl token create").code)
+        at_first.run("SECRET=" + re.findall(r"SecretID: +(\S+)", made)[0])
+        assert second.agent().host in at_first.run(PAGE.block("serai catalog nodes").code)
+
+        at_second.follow(PAGE.block("serai datacenter promote"))
+        first.copy_is("held")
+        assert "follows dc2" in at_first.run(PAGE.block("serai datacenter accept").code)
+        at_first.run(PAGE.span("serai datacenter leave"))
+        second.sees(first, None)

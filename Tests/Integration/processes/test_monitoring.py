@@ -29,8 +29,13 @@ METRIC = re.compile(r"(?<![\w\"])(?:serai|consul|envoy|process)_\w+")
 LABELS = {"consul_source_service", "consul_destination_service", "consul_destination_service_subset"}
 #: This alert and its metric need a Vault. ../platform/test_vault_ca.py reads the metric.
 NEEDS_VAULT = {"SeraiVaultUnavailable", "serai_mesh_vault_up"}
-#: These need a second datacenter. test_doctor_datacenters.py reads the metric.
-NEEDS_LINK = {"SeraiDatacenterLinkDown", "serai_datacenter_up"}
+#: These need a second datacenter. test_doctor_datacenters.py reads the metrics.
+NEEDS_LINK = {
+    "SeraiDatacenterLinkDown",
+    "serai_datacenter_up",
+    "SeraiDatacenterCopyStale",
+    "serai_datacenter_copy_current",
+}
 
 
 @contextlib.contextmanager

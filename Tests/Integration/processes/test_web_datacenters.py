@@ -15,16 +15,18 @@ LINKS = "[aria-labelledby=datacenters]"
 
 @pytest.fixture
 def second(cluster, folder):
-    """dc2, which has joined `cluster`. They have no token in common."""
+    """dc2, which has joined `cluster`."""
     other, host = Cluster(folder / "dc2", SETTING, {"datacenter": "dc2"}), "127.0.0.31"
     near, far = cluster.servers[0], other.servers[0]
     far.config |= {"bind_addr": host, "client_addr": host, "retry_join": [f"{host}:{far.port('server')}"]}
+    other.dns_secret = far.config["acl"]["tokens"]["dns"] = cluster.dns_secret
     with other:
         for one in (cluster, other):
             one.expect("datacenter", "link", "Remote DC", "anonymous")
         token = near.put("/v1/operator/datacenter/token", {"Name": "dc2"})["Token"]
-        joined = far.ask("/v1/operator/datacenter/join", "PUT", {"Token": token}, timeout=40)
+        joined = far.ask("/v1/operator/datacenter/join", "PUT", {"Token": token, "Replace": True}, timeout=40)
         assert joined.ok, joined
+        other.operate_with(cluster.operator)
         eventually(lambda: near.ask("/v1/catalog/nodes?dc=dc2", token=other.operator).ok)
         yield other
 
@@ -69,6 +71,7 @@ def test_pages_read_and_write_only_the_chosen_datacenter(second, browser, cluste
         page.settle()
     page.shows("active", LINKS)
     page.shows(" ms", LINKS)
+    page.shows("config entries is current", LINKS)
     picture("far-cluster")
     sent = page.events("Network.requestWillBeSent")
     asked = [one["request"]["url"] for one in sent if one["loaderId"] == sent[-1]["loaderId"]]

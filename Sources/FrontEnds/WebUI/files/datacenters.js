@@ -6,7 +6,7 @@ import { datacenter, home, isFar, others, path, to } from './places.js'
 
 /**
  * @typedef {{Name: string, State: string, Primary: boolean, Servers: {Alive: boolean}[], RoundTripMs?: number, LastError: string,
- *   Warnings: string[]}} Link
+ *   Warnings: string[], Copy?: {State: string, AgeMs?: number, Reason: string}}} Link
  */
 
 /** @param {string} name @param {string} page */
@@ -71,6 +71,10 @@ function row({ Name: name, State: state, Servers: servers, RoundTripMs: time, La
     h('td', { class: 'num' }, time == null ? h('span', { class: 'dim' }, '?') : `${time < 10 ? time.toFixed(1) : count(Math.round(time))} ms`))
 }
 
+/** @param {Link['Copy']} copy */
+const copyLine = ({ State: state, AgeMs: age, Reason: reason }) => h('p', {}, sign(state === 'current' ? 'passing' : 'warning'),
+  ` The copy of tokens and config entries is ${state}${age == null ? '' : `, ${count(Math.round(age / 1000))} s old`}${reason && `: ${reason}`}.`)
+
 /** Follows the links as the chosen datacenter sees them. Returns what draws them. @param {AbortSignal} signal @param {() => void} changed */
 export function followLinks(signal, changed) {
   /** The chosen datacenter is the first. @type {Link[]} */
@@ -84,6 +88,7 @@ export function followLinks(signal, changed) {
       refusal ? h('p', {}, refusal) : h('table', { class: 'servers' },
         h('thead', {}, h('tr', {}, h('th', { class: 'state', scope: 'col' }, h('span', { class: 'hidden' }, 'Health')), h('th', { scope: 'col' }, 'Link'),
           h('th', { scope: 'col' }, 'State'), h('th', { class: 'num wide', scope: 'col' }, 'Servers alive'), h('th', { class: 'num', scope: 'col' }, 'Round trip'))),
-        h('tbody', {}, links.map(row))))
+        h('tbody', {}, links.map(row))),
+      !refusal && all[0].Copy && copyLine(all[0].Copy))
   }
 }

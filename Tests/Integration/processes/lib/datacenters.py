@@ -7,7 +7,7 @@ import sys
 import threading
 import uuid
 from collections.abc import Iterator, Sequence
-from typing import Any, Self
+from typing import Any, ClassVar, Self
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "cluster/lib"))
 
@@ -17,22 +17,38 @@ OPERATOR = "/v1/operator/datacenter"
 NO_PATH, UNREACHABLE = "No path to datacenter", "Remote DC has no server currently reachable"
 KEYS = 'key_prefix "app/" { policy = "write" }'
 #: For `Cluster.expect`: the warnings about a link.
-LINK_WARNINGS = r"\[WARN\].*(a datacenter can.t be reached|another cluster was refused|the primary was not told)"
+LINK_WARNINGS = (
+    r"\[WARN\].*(a datacenter can.t be reached|another cluster was refused|the primary was not told"
+    r"|can.t follow the primary|the copy of the primary)"
+)
+#: It is the same in all datacenters, so a secondary's nodes still have a token after the join.
+DNS_SECRET = str(uuid.uuid4())
 
 
 class Datacenter(Cluster):
-    """dc1 has the addresses 127.0.0.x, dc2 has 127.0.1.x, and so on. Each has its own management token."""
+    """dc1 has the addresses 127.0.0.x, dc2 has 127.0.1.x, and so on. A join brings the primary's management token."""
+
+    #: The management token of the cluster that has made an invitation.
+    inviters: ClassVar[dict[str, Token]] = {}
 
     def __init__(self, folder: pathlib.Path, number: int, *, name: str = "", servers: int = 1, agents: int = 0) -> None:
         self.name = name or f"dc{number}"
         setting = Setting(servers=servers, agents=agents, tls=False, subnet=f"127.0.{number - 1}")
-        super().__init__(folder / f"dc{number}", setting, {"datacenter": self.name})
+        config = {"datacenter": self.name, "acl": {"tokens": {"dns": DNS_SECRET}}}
+        super().__init__(folder / f"dc{number}", setting, config)
+        self.dns_secret = DNS_SECRET
 
     def invite(self, name: str, **fields: object) -> str:
-        return str(self.agent().put(f"{OPERATOR}/token", {"Name": name, **fields})["Token"])
+        token = str(self.agent().put(f"{OPERATOR}/token", {"Name": name, **fields})["Token"])
+        self.inviters[token] = self.operator
+        return token
 
     def try_to_join(self, token: str, **fields: object) -> Answer:
-        return self.agent().ask(f"{OPERATOR}/join", "PUT", {"Token": token, **fields}, timeout=60)
+        answer = self.agent().ask(f"{OPERATOR}/join", "PUT", {"Token": token, "Replace": True, **fields}, timeout=60)
+        if answer.ok:
+            self.operate_with(self.inviters[token])
+            self.service_tokens.clear()
+        return answer
 
     def join(self, primary: "Datacenter", **fields: object) -> None:
         answer = self.try_to_join(primary.invite(self.name), **fields)
@@ -52,6 +68,32 @@ class Datacenter(Cluster):
             what=f"{self.name} shows {other.name} as {state}",
             pause=0.2,
         )
+
+    def copy_is(self, state: str | None) -> Any:
+        """Waits until all servers that run show this state, and returns one's status. None stands for a primary."""
+        return eventually(
+            lambda: [server.get(f"{OPERATOR}s")[0].get("Copy", {}) for server in self.servers if server.is_running],
+            lambda copies: all(copy.get("State") == state for copy in copies),
+            what=f"the copy in {self.name} is {state}",
+            pause=0.2,
+        )[0]
+
+    def knows(self, token: Token) -> bool:
+        answer = self.agent().ask("/v1/acl/token/self", token=token)
+        assert answer.status in (200, 403, 429), answer
+        return answer.ok
+
+    def records(self) -> set[str]:
+        """The names of policies and service-defaults, the accessors of global tokens, and intentions as `web>db`."""
+        get = self.agent().get
+        return {
+            *(row["Name"] for row in get("/v1/acl/policies") + get("/v1/config/service-defaults")),
+            *(row["AccessorID"] for row in get("/v1/acl/tokens") if not row["Local"]),
+            *(f"{row['SourceName']}>{row['DestinationName']}" for row in get("/v1/connect/intentions")),
+        }
+
+    def agrees_with(self, primary: "Datacenter") -> None:
+        eventually(lambda: self.records() ^ primary.records(), lambda odd: not odd, what=f"{self.name} has the records")
 
     def asks(self, other: "Datacenter") -> Answer:
         return self.agent().ask(f"/v1/status/leader?dc={other.name}", token=Token(), timeout=40)
@@ -76,11 +118,15 @@ def running(*clusters: Datacenter) -> Iterator[Sequence[Datacenter]]:
 
 
 def shared_token(rules: str, *clusters: Cluster) -> Token:
-    """Creates a token with the same secret in each cluster."""
-    secret = str(uuid.uuid4())
-    for cluster in clusters:
-        cluster.token(rules, SecretID=secret)
-    return Token(secret)
+    """Creates a global token, which each of these linked clusters has afterwards."""
+    token = clusters[0].token(rules)
+    for cluster in clusters[1:]:
+        cluster.any_server().get("/v1/acl/token/self", token=token)
+    return token
+
+
+def intention(source: str, destination: str) -> str:
+    return f"/v1/connect/intentions/exact?source={source}&destination={destination}"
 
 
 def gauge(node: Node, name: str, **labels: str) -> float | None:
