@@ -160,7 +160,7 @@ bench: needs-bench build
 simulate: needs-build
 	$(SWIFT) build -c release --product simulate
 	$(BUILD)/simulate --canary --seeds 200
-	$(BUILD)/simulate --seeds $(SEEDS) --from $(FROM) --share-l1 10 --share-l2 5 --share-l3 5 --share-l4 5 --jobs $$(nproc) --ledger .build/simulation-ledger \
+	$(BUILD)/simulate --seeds $(SEEDS) --from $(FROM) --share-l1 10 --share-l2 5 --share-l3 5 --share-l4 5 --share-l5 3 --jobs $$(nproc) --ledger .build/simulation-ledger \
 	    $(if $(MINUTES),--minutes $(MINUTES))
 
 lint:

@@ -21,8 +21,13 @@ public enum Simulation {
         let options = options ?? SwarmOptions.drawn(from: seed, level: level)
         var world: World = World(
             seed: seed, level: level, options: options, canary: canary, traceCapacity: traceCapacity, echo: echo)
-        let outcome =
-            level == 3 ? Self.play(agentsIn: &world) : level == 4 ? Self.play(pastsIn: world) : Self.play(world)
+        let outcome: Outcome =
+            switch level {
+            case 3: Self.play(agentsIn: &world)
+            case 4: Self.play(pastsIn: world)
+            case 5: Self.play(datacentersFrom: &world, traceCapacity: traceCapacity, echo: echo)
+            default: Self.play(world)
+            }
         world.end()
         world.tally.virtualNanoseconds = world.now
         world.tally.locks = world.oracle.sessions.acquisitions

@@ -85,6 +85,7 @@ final class Campaign: Sendable {
             "\(self.command.level)",
             "--share-l1", "\(self.command.shareLevelOne)", "--share-l2", "\(self.command.shareLevelTwo)",
             "--share-l3", "\(self.command.shareLevelThree)", "--share-l4", "\(self.command.shareLevelFour)",
+            "--share-l5", "\(self.command.shareLevelFive)",
         ]
         if self.command.canary { arguments.append("--canary") }
         guard let child = Child(arguments: arguments) else {

@@ -80,7 +80,7 @@ struct Report {
         if self.command.canary, !self.runs.contains(where: { self.command.hasCanary($0.seed) }) {
             complaints.append("no canary among these seeds")
         }
-        // Levels 3 and 4 have other faults and other clients.
+        // Levels 3 to 5 have other faults and other clients.
         let runs: [WorkerLine.Ended] = self.runs.filter { $0.level < 3 }
         for (level, faults) in [(3, SwarmOptions.Fault.onlyLevelThree), (4, SwarmOptions.Fault.onlyLevelFour)]
         where self.runs.count(where: { $0.level == level }) >= 100 {

@@ -32,7 +32,7 @@ struct Simulate: ParsableCommand {
         help: """
             0: the Raft core on a toy disk. 1: the replica on real storage over a faulty disk, with wire frames. 2: the same \
             with servers around it, asked through HTTP. 3: client agents with their views, leases and rights. 4: servers whose \
-            disks go back, with their jobs.
+            disks go back, with their jobs. 5: linked datacenters that copy the shared records.
             """)
     var level = 0
     @Option(name: .customLong("share-l1"), help: "Percent of the seeds to run at level 1 when --level is 0.")
@@ -43,6 +43,8 @@ struct Simulate: ParsableCommand {
     var shareLevelThree: Int = 0
     @Option(name: .customLong("share-l4"), help: "Percent of the seeds to run at level 4 when --level is 0.")
     var shareLevelFour: Int = 0
+    @Option(name: .customLong("share-l5"), help: "Percent of the seeds to run at level 5 when --level is 0.")
+    var shareLevelFive: Int = 0
     @Option(help: "Processes at a time.")
     var jobs = 2
     @Option(help: "Run this one seed and print options, the outcome and, if it fails, the end of its trace.")
@@ -82,9 +84,9 @@ struct Simulate: ParsableCommand {
         if let minutes = self.minutes, !(1...100_000).contains(minutes) {
             throw ValidationError("--minutes must be 1 to 100000")
         }
-        if !(0...4).contains(self.level) { throw ValidationError("--level must be 0 to 4") }
+        if !(0...5).contains(self.level) { throw ValidationError("--level must be 0 to 5") }
         if !self.shares.allSatisfy({ (0...100).contains($0) }) || self.shares.reduce(0, +) > 100 {
-            throw ValidationError("--share-l1 to --share-l4 must be 0 to 100 together")
+            throw ValidationError("--share-l1 to --share-l5 must be 0 to 100 together")
         }
         if !(1...64).contains(self.jobs) { throw ValidationError("--jobs must be 1 to 64") }
         if self.tail < 0 || self.tail > 100_000 { throw ValidationError("--tail must be 0 to 100000") }
@@ -100,11 +102,13 @@ struct Simulate: ParsableCommand {
     func level(of seed: UInt64) -> Int {
         if self.level > 0 { return self.level }
         let share = Int(Digest.mixed(seed) % 100)
-        return (1...4).first { share < self.shares.prefix($0).reduce(0, +) } ?? 0
+        return (1...5).first { share < self.shares.prefix($0).reduce(0, +) } ?? 0
     }
 
     /// The shares for the levels from 1 on.
-    var shares: [Int] { [self.shareLevelOne, self.shareLevelTwo, self.shareLevelThree, self.shareLevelFour] }
+    var shares: [Int] {
+        [self.shareLevelOne, self.shareLevelTwo, self.shareLevelThree, self.shareLevelFour, self.shareLevelFive]
+    }
 
     func hasCanary(_ seed: UInt64) -> Bool { self.canary && Simulation.isCanary(seed) }
 

@@ -55,6 +55,7 @@ final class Oracle {
             let command: LogEnvelope? =
                 if case .command(let bytes) = entry.payload { try? LogEnvelope(serializedBytes: bytes) } else { nil }
             self.world.fleet?.committed(command, entry)
+            self.world.datacenter?.committed(command, entry)
             if var envelope = command {
                 if envelope.wallTimeNs < self.newestWallTime {
                     invariants.fail("I15", "time goes back in the log, at entry \(index)")

@@ -37,6 +37,8 @@ final class SimulatedServer: @unchecked Sendable {
     let viewCache: ViewCache = ViewCache()
     let observations = PeerObservations()
     var leases: AgentLeases = AgentLeases()
+    /// Level 5.
+    private(set) var copying: CopyProcess?
     /// The number is unique among all server processes of this world.
     let number: Int
     private var pending = PendingRequests()
@@ -69,7 +71,8 @@ final class SimulatedServer: @unchecked Sendable {
             callers: NamedByToken(), logger: Logger(label: "simulated", factory: { _ in SwiftLogNoOpLogHandler() }),
             surroundings: time.surroundings)
         PendingRequests.publish(replica, to: self.published, watches: self.watches)
-        if world.level >= 3 { self.serveAgents() }
+        if (3...4).contains(world.level) { self.serveAgents() }
+        self.copying = world.datacenter.map { CopyProcess(self, in: $0) }
         if world.fleet?.hasJobs == true {
             self.start(self.removers(minimumDeregisterAfter: .zero))
         }
@@ -84,6 +87,8 @@ final class SimulatedServer: @unchecked Sendable {
     /// The process has ended. Everything that still waits is released, but nobody gets an answer.
     func end() {
         self.time.stop()
+        self.copying?.end()
+        self.copying = nil
         for item in self.items { _ = self.pending.input(for: item) }
         self.items = []
         self.pending.refuseAll()

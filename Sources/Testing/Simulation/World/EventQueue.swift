@@ -51,6 +51,7 @@ struct EventQueue {
     private var issued: UInt64 = 0
 
     var isEmpty: Bool { self.heap.isEmpty }
+    var nextTime: UInt64 { self.heap.first?.time ?? .max }
 
     mutating func push(_ event: Event, at time: UInt64) {
         self.issued += 1

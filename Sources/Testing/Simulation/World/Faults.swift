@@ -128,7 +128,7 @@ final class Faults {
 
     // MARK: - Processes
 
-    private func crash(_ slot: Int) -> Bool {
+    func crash(_ slot: Int) -> Bool {
         let node = self.world.nodes[slot]
         guard node.isUp else { return false }
         if self.world.options.minorityOnly, self.world.downCount + 1 > (self.world.options.servers - 1) / 2 {

@@ -117,6 +117,7 @@ public struct SwarmOptions: Sendable, Equatable {
 
 extension SwarmOptions {
     public static func drawn(from seed: UInt64, level: Int) -> SwarmOptions {
+        if level == 5 { return Self.ofDatacenters(seed: seed) }
         if level == 4 { return Self.ofPasts(seed: seed) }
         if level == 3 { return Self.ofAgents(seed: seed) }
         var random = SimulationRandom(seed: seed, concern: "options")

@@ -42,6 +42,8 @@ final class World {
     weak var fleet: Fleet?
     /// Level 4.
     weak var pasts: Pasts?
+    /// Level 5.
+    weak var datacenter: Datacenter?
 
     /// The time until which each process is paused, and the events that wait for it.
     private(set) var isPaused: [UInt64] = []
@@ -218,9 +220,9 @@ final class World {
         return latency * factor
     }
 
-    /// The canary: the state machine of one server is wrong from entry 20 on.
+    /// The canary: the state machine of one server is wrong from entry 20 on. Level 5 spoils a copy instead.
     func stateHash(_ hash: UInt64, slot: Int, at index: UInt64) -> UInt64 {
-        self.hasCanary && slot == 0 && index >= 20 ? hash ^ 1 : hash
+        self.hasCanary && self.level < 5 && slot == 0 && index >= 20 ? hash ^ 1 : hash
     }
 
     // MARK: - Starting and stopping servers
@@ -304,7 +306,8 @@ final class World {
     /// - Returns: true if `until` returned true.
     @discardableResult
     func run(to deadline: UInt64, until: () -> Bool = { false }) -> Bool {
-        while let item = self.queue.pop() {
+        // An event that is put back comes after others of its time. Level 5 stops too often for that.
+        while self.level < 5 || self.queue.nextTime <= deadline, let item = self.queue.pop() {
             if item.time > deadline {
                 self.queue.push(item.event, at: item.time)
                 self.now = deadline
@@ -320,6 +323,7 @@ final class World {
             if self.invariants.finding != nil { return false }
             if case .tick = item.event, until() { return true }
         }
+        if self.level == 5 { self.now = deadline }
         return false
     }
 
