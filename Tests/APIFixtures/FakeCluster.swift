@@ -38,6 +38,7 @@ public final class FakeCluster: FakeServer, FakeForwarder {
         /// What reads see while all later writes are still under way.
         var confirmed: Registry?
         var lateRefusals = 0
+        var far: Registry?
     }
 
     public let identity: LocalIdentity
@@ -81,6 +82,9 @@ public final class FakeCluster: FakeServer, FakeForwarder {
     public var forwarded: [PeerHTTPRequest] { self.state.withLock { $0.forwarded.map(\.request) } }
     public var retries: [ForwardRetry] { self.state.withLock { $0.forwarded.map(\.retry) } }
     public var waiterCount: Int { (self.source ?? self).state.withLock { $0.waiters.count } }
+    /// Links dc2, whose views show this state.
+    public func link(to far: Registry) { self.state.withLock { $0.far = far } }
+    public var otherDatacenters: [String] { (self.source ?? self).state.withLock { $0.far == nil ? [] : ["dc2"] } }
     public func loseViews() { self.state.withLock { $0.hasViews = false } }
     /// The server has a leader, but may not show its state yet.
     public func starts() { self.state.withLock { $0.isStarting = true } }
@@ -221,7 +225,7 @@ public final class FakeCluster: FakeServer, FakeForwarder {
     }
 
     public func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
-        if self.isServer {
+        if self.isServer, topic.datacenter == nil {
             return TopicView(view: try await self.view(.stale, timeout: timeout), wasThere: true)
         }
         guard let found = self.followedView(of: topic) else { throw .noServers }
@@ -234,8 +238,9 @@ public final class FakeCluster: FakeServer, FakeForwarder {
 
     private func followedView(of topic: ViewTopic) -> TopicView? {
         let (hasViews, wasThere) = self.state.withLock { ($0.hasViews, $0.viewsWereThere) }
-        guard let source, hasViews else { return nil }
-        let registry = source.state.withLock { $0.registry }
+        let whole: Registry? =
+            topic.datacenter == nil ? self.source?.committed : (self.source ?? self).state.withLock { $0.far }
+        guard let registry = whole, hasViews else { return nil }
         var rows = PartialRegistry()
         guard let bytes = registry.part(topic).difference(from: nil, bytesMax: 1 << 20), (try? rows.apply(bytes)) != nil
         else { return nil }

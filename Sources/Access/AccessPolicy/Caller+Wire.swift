@@ -24,19 +24,24 @@ private struct WireCaller: Codable {
     var expiration: UInt64?
     var defaultPolicy: String
     var parts: [Part]
+    /// See `Caller.far`.
+    var far: [String: [Part]]?
 }
 
 extension Caller {
-    /// The caller with all rules, for client agents.
-    public var wire: [UInt8] {
-        let parts = self.rights.parts.map { part in
+    private var wireParts: [WireCaller.Part] {
+        self.rights.parts.map { part in
             WireCaller.Part(
                 name: part.source.name, role: part.source.role, rules: part.rules.rules.map { WireCaller.Rule($0) })
         }
+    }
+
+    /// The caller with all rules, for client agents.
+    public var wire: [UInt8] {
         let wire = WireCaller(
             isAnonymous: self.kind == .anonymous, accessor: self.accessor, label: self.label,
             method: self.method, expiration: self.expiration, defaultPolicy: self.rights.defaultPolicy.rawValue,
-            parts: parts)
+            parts: self.wireParts, far: self.far.isEmpty ? nil : self.far.mapValues(\.wireParts))
         // Equal callers must give equal bytes, because agents compare them.
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
@@ -49,16 +54,21 @@ extension Caller {
         guard let wire = try? JSONDecoder().decode(WireCaller.self, from: Data(bytes)),
             let defaultPolicy = AccessRights.DefaultPolicy(rawValue: wire.defaultPolicy)
         else { return nil }
-        var parts: [AccessRights.Part] = []
-        for part in wire.parts {
-            let rules = part.rules.compactMap { AccessRules.Rule($0) }
-            guard rules.count == part.rules.count else { return nil }
-            parts.append(.init(AccessSource(name: part.name, role: part.role), AccessRules(rules)))
+        func read(_ written: [WireCaller.Part]) -> AccessRights? {
+            var parts: [AccessRights.Part] = []
+            for part in written {
+                let rules = part.rules.compactMap { AccessRules.Rule($0) }
+                guard rules.count == part.rules.count else { return nil }
+                parts.append(.init(AccessSource(name: part.name, role: part.role), AccessRules(rules)))
+            }
+            return AccessRights(parts, defaultPolicy: defaultPolicy)
         }
+        let far: [String: AccessRights] = wire.far?.compactMapValues(read) ?? [:]
+        guard let rights = read(wire.parts), far.count == wire.far?.count ?? 0 else { return nil }
         self.init(
             wire.isAnonymous ? .anonymous : .token, accessor: wire.accessor, label: wire.label,
             method: wire.method ?? "", expiration: wire.expiration,
-            rights: AccessRights(parts, defaultPolicy: defaultPolicy))
+            rights: rights, farRights: far)
     }
 }
 

@@ -28,11 +28,19 @@ public final class Caller: Sendable {
     /// Callers with the same bytes get the same nodes and services, and the same notice of hidden ones. So they can share
     /// kept answers. Empty for those that see all.
     public let catalogRights: [UInt8]
+    /// The same caller in other datacenters, by their names; "" stands for all others. Empty if its rights are the same everywhere.
+    public let far: [String: Caller]
 
     public init(
         _ kind: Kind, accessor: String = "", label: String = "", method: String = "", expiration: UInt64? = nil,
-        rights: AccessRights
+        rights: AccessRights, farRights: [String: AccessRights] = [:]
     ) {
+        self.far =
+            farRights.isEmpty
+            ? [:]
+            : farRights.mapValues {
+                Caller(kind, accessor: accessor, label: label, method: method, expiration: expiration, rights: $0)
+            }
         self.kind = kind
         self.accessor = accessor
         self.label = label
@@ -50,6 +58,12 @@ public final class Caller: Sendable {
 
     /// Somebody who is not identified yet.
     public static let nobody = Caller(.anonymous, rights: AccessRights([], defaultPolicy: .deny))
+
+    /// The caller with its rights in another datacenter. Nil and "" stand for this one.
+    public func at(_ datacenter: String?) -> Caller {
+        guard !self.far.isEmpty, let datacenter, !datacenter.isEmpty else { return self }
+        return self.far[datacenter] ?? self.far[""] ?? self
+    }
 
     /// - Parameter now: nanoseconds since 1970.
     public func isExpired(at now: UInt64) -> Bool { self.expiration.map { $0 <= now } ?? false }

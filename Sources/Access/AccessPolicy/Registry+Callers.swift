@@ -4,14 +4,14 @@ import Units
 
 extension Registry {
     /// The kinds of documents on which the rights of every token depend.
-    private static let sharedKinds = [StoredAccessPolicy.kind, AccessRole.kind, AuthMethod.kind]
-    private static let accessKinds = [AccessToken.kind] + sharedKinds
+    private static let rightsKinds = [StoredAccessPolicy.kind, AccessRole.kind, AuthMethod.kind]
+    private static let accessKinds = [AccessToken.kind] + rightsKinds
 
     /// The index of the last change of any token, policy, role or auth method.
     public var accessIndex: UInt64 { Self.accessKinds.map { self.documentIndex($0) }.max() ?? 0 }
 
     /// The index of the last change that may concern every token: of any policy, role or auth method.
-    public var sharedAccessIndex: UInt64 { Self.sharedKinds.map { self.documentIndex($0) }.max() ?? 0 }
+    public var sharedAccessIndex: UInt64 { Self.rightsKinds.map { self.documentIndex($0) }.max() ?? 0 }
 
     /// `accessIndex`, for those who wait for the next change.
     public var accessChanges: Answer<Shown<UInt64>> {
@@ -36,15 +36,37 @@ extension Registry {
         return sources.lastChange
     }
 
+    /// A token's rights in other datacenters, in the form of `Caller.far`.
+    public func accessRights(
+        of token: AccessToken, outside home: String, defaultPolicy: AccessRights.DefaultPolicy,
+        rules: (StoredAccessPolicy) -> AccessRules = { $0.parsedRules }
+    ) -> [String: AccessRights] {
+        var named: Set<String> = []
+        for grants in [token.grants] + token.roles.compactMap({ self.accessRole($0).value?.grants }) {
+            named.formUnion(grants.policies.flatMap { self.accessPolicy($0).value?.datacenters ?? [] })
+            named.formUnion(grants.services.flatMap(\.datacenters))
+            named.formUnion(grants.templates.flatMap(\.datacenters))
+            named.formUnion(grants.nodes.map(\.datacenter))
+        }
+        if named.isEmpty { return [:] }
+        var found: [String: AccessRights] = [:]
+        for name in named.union([""]).sorted() where name != home {
+            // A policy may list "", too. For all others, only a name that none lists will do.
+            let place: String = name.isEmpty ? (named.max() ?? "") + "-" : name
+            found[name] = self.accessRights(of: token, in: place, defaultPolicy: defaultPolicy, rules: rules)
+        }
+        return found
+    }
+
     /// The keys to watch for changes of `accessIndex`.
     public static let accessWatch = ViewTopic.documents(kinds: Registry.accessKinds).watch
 }
 
 extension Caller {
-    public convenience init(_ token: AccessToken, rights: AccessRights) {
+    public convenience init(_ token: AccessToken, rights: AccessRights, farRights: [String: AccessRights] = [:]) {
         self.init(
             token.id == ReservedID.anonymous ? .anonymous : .token, accessor: token.id, label: token.label,
-            method: token.method, expiration: token.expirationTime, rights: rights)
+            method: token.method, expiration: token.expirationTime, rights: rights, farRights: farRights)
     }
 
     /// Opens the agent's own routes, and shows the nodes that it knows.

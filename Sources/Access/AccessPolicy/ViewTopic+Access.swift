@@ -8,6 +8,7 @@ extension ViewTopic {
         switch self {
         case .service, .node, .nodes, .services, .checks, .meshNames, .meshService: true
         case .keys: false
+        case .far(let topic, _): topic.crossesLinks
         case .documents(let kinds):
             kinds.allSatisfy { $0 == VirtualAddress.kind || ConfigEntry.Kind(rawValue: $0) != nil }
         }

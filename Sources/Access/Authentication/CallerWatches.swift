@@ -209,5 +209,7 @@ extension Caller {
         self === other
             || self.kind == other.kind && self.rights.defaultPolicy == other.rights.defaultPolicy
                 && self.rights.parts.elementsEqual(other.rights.parts) { $0.rules == $1.rules }
+                && self.far.count == other.far.count
+                && self.far.allSatisfy { other.far[$0.key]?.hasRights(of: $0.value) ?? false }
     }
 }

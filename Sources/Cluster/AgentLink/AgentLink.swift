@@ -72,6 +72,7 @@ public final class AgentLink: Sendable {
         var hasFailed: Bool = false
         var hasRemovals: Bool = false
         var datacenters: [String] = []
+        var primary: String = ""
         /// The last answer to `nodeCatalog`. A server does not send the same rows again.
         var catalog: PeerNodeCatalog = PeerNodeCatalog()
         /// The calls under way on a connection that was opened only for them, by address.
@@ -134,6 +135,8 @@ public final class AgentLink: Sendable {
             link.generations.observe { [weak link] in link?.storeGeneration() }
             if let credentials = files.credentials { try link.use(credentials) }
             link.begin()
+            // Until a server responds, the saved views tell which datacenters are linked.
+            link.state.withLock { $0.datacenters = saved?.datacenters ?? [] }
             link.state.withLock { $0.saving = Task { await link.saveViews(in: file) } }
             return link
         } catch let error as StartError {

@@ -9,7 +9,7 @@ import Units
 import Views
 
 /// The shell around `KnownViews`: it has the clock, sends the questions, and lets readers wait.
-public final class AgentViews: Sendable {
+public final class AgentViews: FollowedViews {
     /// Asks the current server. Throws `noServers` if there is none.
     public typealias Ask = @Sendable (PeerRequest, Nanoseconds) async throws(ClusterError) -> PeerResponse
 
@@ -65,6 +65,8 @@ public final class AgentViews: Sendable {
 
     /// The number of views, and the size of their rows in bytes.
     public var size: (views: Int, bytes: Int) { self.state.withLock { $0.known.size } }
+    public var greatestAge: Nanoseconds? { self.change { $0.greatestAge(at: $1) }.value }
+
     var shownIndex: LogIndex { self.state.withLock { $0.known.shownIndex } }
 
     /// The topic's newest state. The first request for a topic waits for the rows. It throws if they don't arrive soon,
@@ -91,7 +93,7 @@ public final class AgentViews: Sendable {
         }
     }
 
-    func hasSpareRoom(for topic: ViewTopic) -> Bool { self.state.withLock { $0.known.hasSpareRoom(for: topic) } }
+    public func hasSpareRoom(for topic: ViewTopic) -> Bool { self.state.withLock { $0.known.hasSpareRoom(for: topic) } }
 
     /// Nil unless the first look of `view(of:timeout:)` would find the state.
     public func readyView(of topic: ViewTopic) -> TopicView? {
@@ -145,7 +147,7 @@ public final class AgentViews: Sendable {
             self.hub.publish([Touch(table: .kv, key: Self.key(of: topic))], at: state.changes, everything: false)
         case .refused(let topic, let error):
             // With access control, servers answer all reads of keys themselves.
-            var isUsual: Bool = topic.isOfKeys
+            var isUsual: Bool = topic.isOfKeys || error.isNoPath
             // Older servers don't know this topic, and answer the reads themselves.
             if case .meshService = topic, case .refused(.invalid, _) = error { isUsual = true }
             self.logger.log(

@@ -227,7 +227,8 @@ public struct LinkCore: Sendable {
             sent: call.sent, serverContact: Nanoseconds(response.ack.lastContactNs),
             position: response.ack.applied == 0 ? nil : self.position,
             extraTime: Nanoseconds(
-                NodeProtocol.leaseInterval(for: self.spreadTime).rawValue - NodeProtocol.leaseInterval.rawValue))
+                NodeProtocol.leaseInterval(for: self.spreadTime).rawValue - NodeProtocol.leaseInterval.rawValue),
+            farAges: response.ack.farAges)
         self.directives.append(.announce(.renewed(renewal)))
         // Older servers must be asked for the list. When one server has failed, others may follow, so that is done often at first.
         let learnsServers: Bool = response.ack.servers.isEmpty && (renewals < 15 || renewals.isMultiple(of: 3))

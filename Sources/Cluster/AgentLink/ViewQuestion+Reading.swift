@@ -12,6 +12,10 @@ extension ViewQuestion {
     public func read(_ result: Result<PeerResponse, ClusterError>) -> Reply {
         switch result {
         case .failure: Reply(content: .failed(.noServers))
+        case .success(let response) where self.topic.datacenter != nil && response.failureKind == .notFound:
+            Reply(content: .refused(.noPath, isUnknownTopic: false))
+        case .success(let response) where self.topic.datacenter != nil && response.failureKind == .unavailable:
+            Reply(content: .failed(.notAccepted(response.error)))
         case .success(let response):
             Reply(content: response.error.isEmpty ? self.state(in: response) : Self.failure(response))
         }

@@ -37,8 +37,14 @@ public struct LeaseRenewal: Sendable, Equatable {
     public var position: HistoryPosition?
     /// How much later the next renewal comes than in a small cluster.
     public var extraTime: Nanoseconds
+    /// See `FarCatalogs.viewAges`.
+    public var farAges: [String: UInt64]
 
-    public init(sent: Instant, serverContact: Nanoseconds, position: HistoryPosition?, extraTime: Nanoseconds = .zero) {
+    public init(
+        sent: Instant, serverContact: Nanoseconds, position: HistoryPosition?, extraTime: Nanoseconds = .zero,
+        farAges: [String: UInt64] = [:]
+    ) {
+        self.farAges = farAges
         self.extraTime = extraTime
         self.sent = sent
         self.serverContact = serverContact

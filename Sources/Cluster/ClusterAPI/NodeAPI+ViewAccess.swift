@@ -9,12 +9,12 @@ extension NodeAPI {
     /// False if a server must answer instead. A name that the caller may not read must not push out the views of others.
     public func offersView(of topic: ViewTopic, to caller: Caller) -> Bool {
         if caller.seesCatalog { return true }
-        return switch topic {
+        return switch topic.local {
         case .service(let name), .meshService(let name):
             self.hasSpareRoom(for: topic) || caller.permits(.read(.service, name.description))
         case .node(let name): self.hasSpareRoom(for: topic) || caller.permits(.read(.node, name.description))
         // These are few. Keys have views only without access control.
-        case .nodes, .services, .checks, .documents, .meshNames, .keys: true
+        case .nodes, .services, .checks, .documents, .meshNames, .keys, .far: true
         }
     }
 }

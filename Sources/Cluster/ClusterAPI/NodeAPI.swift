@@ -67,6 +67,11 @@ public protocol NodeAPI: Sendable {
 
     /// The linked datacenters as far as this node knows, the nearest first.
     var otherDatacenters: [String] { get }
+    /// Nil unless this node knows that its datacenter is a secondary.
+    var primaryDatacenter: String? { get }
+
+    /// The fast path of `otherDatacenters.contains`.
+    func isLinked(to datacenter: String) -> Bool
 
     /// This node's network coordinate. Nil while it is unknown, or when coordinates are disabled.
     var coordinate: Coordinate? { get }
@@ -91,6 +96,9 @@ public protocol NodeAPI: Sendable {
 
 extension NodeAPI {
     public var otherDatacenters: [String] { [] }
+    public var primaryDatacenter: String? { nil }
+
+    public func isLinked(to datacenter: String) -> Bool { self.otherDatacenters.contains(datacenter) }
     public func observeCopies(_ observer: @escaping @Sendable () -> Void) {}
 
     public func readyView(of topic: ViewTopic) -> TopicView? { nil }

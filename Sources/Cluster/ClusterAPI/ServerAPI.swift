@@ -40,6 +40,9 @@ public protocol ServerAPI: NodeAPI, AnyObject {
         completion: @escaping @Sendable (Result<Void, ClusterError>) -> Void
     ) -> @Sendable () -> Void
 
+    /// Throws `noPath` if there is no link with this name.
+    func catalog(of datacenter: String) throws(ClusterError) -> any FarCatalog
+
     /// The newest outputs of checks. They replace the outputs in the catalog's rows. Nil if this process keeps none.
     var outputs: OutputStore? { get }
 
@@ -72,17 +75,37 @@ public protocol ServerAPI: NodeAPI, AnyObject {
     ) async -> PeerHTTPResponse?
 }
 
-// A server has the whole state, so it has every topic.
+// A server has the whole state, so it has every topic of its own datacenter.
 extension ServerAPI {
     public var answerer: ClusterAnswerer { .here(self) }
 
+    public func catalog(of datacenter: String) throws(ClusterError) -> any FarCatalog { throw .noPath }
+
+    public func hasSpareRoom(for topic: ViewTopic) -> Bool {
+        topic.datacenter.flatMap { try? self.catalog(of: $0) }?.views.hasSpareRoom(for: topic.local) ?? true
+    }
+
+    public func readyView(of topic: ViewTopic) -> TopicView? {
+        topic.datacenter.flatMap { try? self.catalog(of: $0) }?.views.readyView(of: topic.local)
+    }
+
     public func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
-        TopicView(view: try await self.view(.stale, timeout: timeout), wasThere: true)
+        let own: ReadView = try await self.view(.stale, timeout: timeout)
+        guard let datacenter = topic.datacenter else { return TopicView(view: own, wasThere: true) }
+        do throws(ClusterError) {
+            return try await self.catalog(of: datacenter).views.view(of: topic.local, timeout: timeout)
+        } catch {
+            throw error == .noServers ? .unreachableDatacenter : error
+        }
     }
 
     public func waitForChange(
         of topic: ViewTopic, after index: LogIndex, timeout: Nanoseconds
     ) async throws(ClusterError) {
+        if let datacenter = topic.datacenter {
+            return try await self.catalog(of: datacenter).views.waitForChange(
+                of: topic.local, after: index, timeout: timeout)
+        }
         try await self.waitForChange(of: topic.watch, after: index, timeout: timeout)
     }
 }

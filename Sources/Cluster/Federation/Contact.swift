@@ -1,9 +1,12 @@
+import AgentLink
 import ClusterAPI
+import Logging
 import NodeParts
 import Protocol
 import Synchronization
 import Transport
 import Units
+import Views
 
 /// One server's connections to another datacenter. It probes each address, so a request never has to find out that one is dead.
 final class Contact: Sendable {
@@ -21,15 +24,24 @@ final class Contact: Sendable {
     }
 
     let pool: PeerPool
+    let followed: AgentViews
+    let access: AccessMode
+    /// The address that the views follow, and their greatest age at a time.
+    let source: Mutex<(address: String?, age: (value: Nanoseconds, at: Instant)?)> = Mutex((nil, nil))
     let requests = RequestTracker(client: .random(in: 1 ... .max))
     private let ports: any FederationPorts
     private let record: Record
     private let state: Mutex<State> = Mutex(State())
 
-    init(_ link: Link, _ ports: any FederationPorts) {
+    init(_ link: Link, _ ports: any FederationPorts, access: AccessMode, logger: Logger) {
         let record = Record(link)
         (self.record, self.ports) = (record, ports)
         self.pool = ports.pool(for: LinkTrust { peer in record.link.withLock { $0.refusal(of: peer) } })
+        var logger: Logger = logger
+        logger[metadataKey: "remote"] = "\(link.name)"
+        self.followed = AgentViews(Self.viewSettings, group: self.pool.group, logger: logger)
+        self.access = access
+        if !link.isSuspended { Task.detached { await self.follow() } }
     }
 
     var link: Link { self.record.link.withLock { $0 } }
@@ -53,6 +65,7 @@ final class Contact: Sendable {
     func close() {
         self.state.withLock { $0.isClosed = true }
         self.adjustProbes()
+        self.followed.stop()
         self.pool.shutdown()
     }
 

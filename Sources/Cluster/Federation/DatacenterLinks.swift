@@ -1,7 +1,9 @@
 import Certificates
 import ClusterAPI
 import Logging
+import Protocol
 import Registry
+import Replication
 import Synchronization
 import Transport
 import Units
@@ -14,6 +16,8 @@ public protocol FederationPorts: ServerAPI {
     var rpcAddress: String { get }
     var ownServers: [DatacenterStatus.Server] { get }
     func pool(for trust: LinkTrust) -> PeerPool
+    /// Answers as it does for an agent.
+    func answer(view request: PeerViewRequest) async -> PeerResponse
 }
 
 /// A server's links to other datacenters. Each server keeps its own connections. The leader also stores what the others say of
@@ -29,11 +33,13 @@ public final class DatacenterLinks: Sendable {
     let ports: any FederationPorts
     let access: AccessMode
     let logger: Logger
+    let sharing: Sharing
     private let last: Mutex<Known?> = Mutex(nil)
     private let warnings = LogThrottle()
 
     public init(_ ports: any FederationPorts, access: AccessMode, logger: Logger) {
         (self.ports, self.access, self.logger) = (ports, access, logger)
+        self.sharing = Sharing(ports, access: access, logger: logger)
     }
 
     var name: String { self.ports.identity.datacenter }
@@ -43,6 +49,7 @@ public final class DatacenterLinks: Sendable {
         let authority: CertificateAuthority = self.ports.authority
         var link = Link(name: self.name, id: "", cluster: authority.clusterID, pins: authority.trustedPins)
         (link.keyStep, link.servers) = (authority.trustStep, Array(self.ports.ownServers.prefix(Link.addressesMax)))
+        link.promotion = self.known?.membership.ownPromotion
         return link
     }
 
@@ -60,7 +67,8 @@ public final class DatacenterLinks: Sendable {
                 let old: Link? = former[link.name]?.link
                 let stays: Bool = old?.id == link.id && old?.isSuspended == link.isSuspended
                 let contact: Contact =
-                    (stays ? former.removeValue(forKey: link.name) : nil) ?? Contact(link, self.ports)
+                    (stays ? former.removeValue(forKey: link.name) : nil)
+                    ?? Contact(link, self.ports, access: self.access, logger: self.logger)
                 contact.update(link)
                 next.contacts[link.name] = contact
             }
@@ -100,6 +108,7 @@ public final class DatacenterLinks: Sendable {
             }
             let contacts: [Contact] = self.contacts
             for contact in contacts { contact.adjustProbes() }
+            self.sharing.service.forget(unusedFor: contacts.isEmpty ? .zero : .seconds(120))
             failing = self.logChanges(since: failing)
             do throws(ClusterError) {
                 if self.ports.isLeader { try await self.record() }
@@ -170,7 +179,7 @@ public final class DatacenterLinks: Sendable {
             let before = try Membership(document, cluster: self.ports.clusterID)
             var after: Membership = before
             try edit(&after)
-            return after == before ? .keep : .put(after.document)
+            return after == before && store.alongside.isEmpty ? .keep : .put(after.document)
         }
         guard outcome == .done else { throw .refused(.conflict, "the list of datacenters was not written: try again") }
         // The write is done, so a failure here is none of the caller's.

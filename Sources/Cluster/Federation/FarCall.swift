@@ -71,11 +71,10 @@ final class FarCall: HTTPForwarder {
         throw .outcomeUnknown("\(address) has sent no usable response: \(response.error.prefix(500))")
     }
 
-    /// Programs match the beginning of the second text. The cause is left out, because this caller may have no permission.
     private func failure(_ attempts: Attempts) -> ClusterError {
         let name: String = self.contact.link.name
         return attempts.mayApply
             ? .outcomeUnknown("the write in \(name) could not be confirmed")
-            : .notAccepted("Remote DC has no server currently reachable: serai datacenter list shows why")
+            : .unreachableDatacenter
     }
 }

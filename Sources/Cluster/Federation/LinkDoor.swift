@@ -7,17 +7,21 @@ import Protocol
 import Transport
 import Units
 
-/// Answers the servers of other clusters. They can probe, forward the requests of clients, join and leave.
+/// Answers the servers of other clusters. They can probe, follow the catalog, forward the requests of clients, join and leave.
 public struct LinkDoor: LinkHandler {
     public typealias Responder =
         @Sendable (PeerHTTPRequest, _ milliseconds: UInt32, _ datacenter: String) async -> PeerHTTPResponse
+    public typealias Resolver = @Sendable (PeerDNSRequest, _ token: String, _ datacenter: String) async -> [UInt8]
 
     private let links: DatacenterLinks
     private let audit: AuditTrail?
     private let respond: Responder
+    private let catalog: CatalogDoor
     private let warnings = LogThrottle()
 
-    public init(_ links: DatacenterLinks, audit: AuditTrail?, respond: @escaping Responder) {
+    public init(_ links: DatacenterLinks, audit: AuditTrail?, resolve: @escaping Resolver, respond: @escaping Responder)
+    {
+        self.catalog = CatalogDoor(links: links, resolve: resolve)
         (self.links, self.audit, self.respond) = (links, audit, respond)
     }
 
@@ -39,6 +43,10 @@ public struct LinkDoor: LinkHandler {
         guard let known = self.links.known,
             let link = known.membership.links.first(where: { $0.admits(peer) && !$0.isSuspended })
         else { return .failure(.unavailable, "the link has ended") }
+        if request.method == LinkMethod.ask.rawValue { return await self.links.serve(request, from: link.name) }
+        if [.view, .dns].contains(LinkMethod(rawValue: request.method)) {
+            return await self.catalog.answer(request, from: link.name)
+        }
         guard LinkMethod(rawValue: request.method) == .probe else {
             var response = PeerResponse()
             response.http = await self.respond(request, milliseconds, link.name)
@@ -73,7 +81,7 @@ public struct LinkDoor: LinkHandler {
                 try await self.change(link.name, "leave") { membership throws(ClusterError) in
                     try membership.release(peer)
                 }
-            case .probe, nil: throw .refused(.denied, "this request needs a link")
+            case .probe, .ask, .view, .dns, nil: throw .refused(.denied, "this request needs a link")
             }
             return PeerResponse(linkMessage: NoContent())
         } catch {
@@ -94,6 +102,11 @@ public struct LinkDoor: LinkHandler {
         var result: Membership = try await self.links.read()
         // The token comes first. Otherwise anybody could make this server call any address.
         try result.admit(join.own, from: peer, now: now)
+        guard join.hasAccessControl == (self.links.access != .off) else {
+            let (with, without): (String, String) =
+                self.links.access == .off ? (join.own.name, self.links.name) : (self.links.name, join.own.name)
+            throw .refused(.conflict, "\(with) has access control, and linked datacenters share tokens: set acl.enabled in \(without)")
+        }
         if join.isTrial {
             _ = try await self.links.find(join.own)
         } else {

@@ -15,6 +15,12 @@ enum LinkMethod: String {
     /// `JoinRequest` → `JoinResponse`, of a visitor.
     case join = "JOIN"
     case leave = "LEAVE"
+    /// The target names a `PrimaryService`, which defines the bodies.
+    case ask = "ASK"
+    /// `PeerViewRequest` → `PeerViewAnswer`. The target is the sender's `AccessMode`.
+    case view = "VIEW"
+    /// `PeerDNSRequest` → a packet
+    case dns = "DNS"
 }
 
 struct Probe: Codable, Sendable {
@@ -41,6 +47,7 @@ struct JoinRequest: Codable, Sendable {
     var own: Link
     /// True to make all checks, and to change nothing.
     var isTrial: Bool
+    var hasAccessControl: Bool?
 }
 
 struct JoinResponse: Codable, Sendable {

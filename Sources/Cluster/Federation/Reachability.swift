@@ -55,6 +55,14 @@ struct Reachability: Sendable {
         self.endpoints.filter { $0.value.response != nil }.map { ($0.value.rank, $0.key) }.sorted(by: <).map(\.1)
     }
 
+    /// The address that views follow. It changes only for a reason, because all views must then ask again.
+    func source(after current: String?) -> String? {
+        let usable: [String] = self.usable
+        let led: [String] = usable.filter { self.endpoints[$0]?.response?.hasLeader == true }
+        let choice: [String] = led.isEmpty ? usable : led
+        return choice.first { $0 == current } ?? choice.first
+    }
+
     var best: ProbeResponse? { self.usable.first.flatMap { self.endpoints[$0]?.response } }
 
     var roundTrip: Nanoseconds? { self.endpoints.values.filter { $0.response != nil }.map(\.roundTrip).min() }

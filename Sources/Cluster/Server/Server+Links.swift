@@ -1,4 +1,5 @@
 import ClusterAPI
+import Protocol
 import Raft
 import Registry
 import Synchronization
@@ -11,6 +12,17 @@ extension Server {
     public var datacenters: (any DatacenterAPI)? { self.life.withLock { $0.datacenters } }
 
     public var otherDatacenters: [String] { self.datacenters?.names ?? [] }
+
+    public var primaryDatacenter: String? { self.currentView?.reading { $0.primaryDatacenter } }
+
+    public func isLinked(to datacenter: String) -> Bool { (try? self.catalog(of: datacenter)) != nil }
+
+    public func catalog(of datacenter: String) throws(ClusterError) -> any FarCatalog {
+        guard let datacenters else { throw .noLeader }
+        return try datacenters.catalog(of: datacenter)
+    }
+
+    public func answer(view request: PeerViewRequest) async -> PeerResponse { await self.agentService.answer(request) }
 
     public var rpcAddress: String { self.settings.address }
 

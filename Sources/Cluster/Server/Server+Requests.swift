@@ -242,6 +242,8 @@ extension Server {
         ack.servers = self.currentConfiguration.voters.map(\.address).sorted()
         ack.shutOut = self.shutOutServers
         ack.datacenters = self.otherDatacenters
+        if !ack.datacenters.isEmpty { ack.primaryDatacenter = self.primaryDatacenter ?? "" }
+        if !ack.datacenters.isEmpty { ack.farAges = self.datacenters?.viewAges ?? [:] }
         var response = response
         response.ack = ack
         return response

@@ -21,7 +21,7 @@ public final class PeerPool: Sendable {
     }
 
     private let state = NIOLockedValueBox(State())
-    private let group: any EventLoopGroup
+    public let group: any EventLoopGroup
     private let clientGroup: any EventLoopGroup
     private let surroundings: PeerConnection.Surroundings
 

@@ -42,6 +42,9 @@ public struct SavedViews: Sendable {
     /// How many views of the file were left out. A newer version may have written them.
     public let unreadable: Int
 
+    /// The other datacenters that have views here.
+    public var datacenters: [String] { Set(self.views.compactMap(\.topic.datacenter)).sorted() }
+
     init(position: HistoryPosition, views: [View]) {
         self.position = position
         self.views = views

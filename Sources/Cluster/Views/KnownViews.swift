@@ -112,7 +112,9 @@ public struct KnownViews: Sendable {
         }
         self.views.values[place].lastUse = now
         if let refusal = self.views.values[place].refusal, refusal.until > now { return .failed(refusal.error) }
-        let mayWait: Bool = canWait && !self.isAway
+        // The server has already waited for the other datacenter.
+        let isCutOff: Bool = topic.datacenter != nil && self.views.values[place].failures > 0
+        let mayWait: Bool = canWait && !self.isAway && !isCutOff
         guard let state = self.views.values[place].shown?.state, let age = self.age(of: self.views.values[place]) else {
             return mayWait ? .pending : .failed(self.hasServer ? self.views.values[place].failure : .noServers)
         }
@@ -137,10 +139,20 @@ public struct KnownViews: Sendable {
     func age(of view: View) -> ViewAge? {
         guard view.isFollowed, let question = view.question, let renewal = self.renewal, question.sent <= renewal.sent
         else { return view.shown?.age }
+        var contact: Nanoseconds = renewal.serverContact
+        if let datacenter = view.asked.datacenter {
+            guard let age = renewal.farAges[datacenter] else { return view.shown?.age }
+            contact = Nanoseconds(age)
+        }
         return view.shown?.age.joined(
             with: ViewAge(
-                confirmed: renewal.sent, serverContact: renewal.serverContact, knewLeader: true,
+                confirmed: renewal.sent, serverContact: contact, knewLeader: true,
                 extraTime: renewal.extraTime))
+    }
+
+    /// The greatest `lastContact` of all views. Nil if none has rows.
+    public func greatestAge(at now: Instant) -> Nanoseconds? {
+        self.views.values.lazy.compactMap { self.age(of: $0)?.lastContact(at: now) }.max()
     }
 
     // MARK: - Following
@@ -170,7 +182,7 @@ public struct KnownViews: Sendable {
         case .newHistory:
             // A server has just answered. Readers that wake before `using` must wait for its rows.
             (self.position, self.isAway) = (HistoryPosition(), false)
-            self.askAgain(at: now) { _, view in view.dropRows() }
+            self.askAgain(at: now) { topic, view in if topic.datacenter == nil { view.dropRows() } }
             self.directives += self.topics.map { .changed($0) }
             self.wantSave(within: .zero, at: now)
         }
@@ -202,7 +214,9 @@ public struct KnownViews: Sendable {
         case .state(let answer, let rows):
             // Lower than asked for only if the server has found that the agent knows another history.
             let isLower: Bool = answer.applied < question.request.view.applied
-            self.position.applied = max(isLower ? .zero : self.position.applied, LogIndex(answer.applied))
+            if topic.datacenter == nil {
+                self.position.applied = max(isLower ? .zero : self.position.applied, LogIndex(answer.applied))
+            }
             self.show(answer, rows, sent: open.sent, in: &view, of: topic, at: now)
         case .mismatch where view.mismatches == 0: (view.digest, view.mismatches) = ([], 1)
         case .mismatch:
@@ -219,6 +233,7 @@ public struct KnownViews: Sendable {
             (self.isServerBehind, pause) = (true, .milliseconds(50))
         case .failed(let error):
             (view.failure, view.failures) = (error, view.failures + 1)
+            if topic.datacenter != nil, view.shown == nil || view.isRestored { self.directives.append(.changed(topic)) }
             pause = .milliseconds(min(view.failures * 50, 1000))
             // A server that can't hold another request still answers the next question, which does not wait.
             if case .overloaded = error { pause = .seconds(1) }
@@ -260,9 +275,11 @@ public struct KnownViews: Sendable {
         if view.refusal?.error != error { self.directives.append(.refused(topic, error)) }
         if view.shown != nil { self.wantSave(within: .zero, at: now) }
         view.dropRows()
-        (view.refusal, view.failure) = ((error, now + self.settings.refusalTime), error)
+        // A link may be made at any moment.
+        let time: Nanoseconds = error.isNoPath ? .seconds(2) : self.settings.refusalTime
+        (view.refusal, view.failure) = ((error, now + time), error)
         self.directives.append(.changed(topic))
-        return self.settings.refusalTime
+        return time
     }
 
     private mutating func ask(about topic: ViewTopic, after pause: Nanoseconds = .zero, at now: Instant) {
@@ -274,6 +291,7 @@ public struct KnownViews: Sendable {
         request.view.index = view.digest.isEmpty ? 0 : view.index
         let own: LogIndex = view.isRestored ? .zero : view.rows.registry.appliedIndex
         request.view.applied = (self.isServerBehind ? own : self.position.applied).rawValue
+        if topic.datacenter != nil { request.view.applied = view.rows.registry.appliedIndex.rawValue }
         var wait: Nanoseconds = self.settings.wait
         // Alias checks follow nodes. They fail if nothing confirms the view, and a server without a leader renews no lease.
         if case .node = topic { wait = min(wait, .seconds(30)) }
@@ -295,7 +313,9 @@ public struct KnownViews: Sendable {
             change(topic, &view)
             self.views[topic] = view
             // Readers wait for the other views, so a change must not cost those a second round trip.
-            if self.hasServer, !view.digest.isEmpty, !view.isRestored, known.count < ViewQuestion.comparedMax {
+            if self.hasServer, !view.digest.isEmpty, !view.isRestored, topic.datacenter == nil,
+                known.count < ViewQuestion.comparedMax
+            {
                 known.append(topic)
             } else {
                 self.ask(about: topic, at: now)
@@ -391,13 +411,13 @@ public struct KnownViews: Sendable {
     /// True if a server has said that the topic's service, node or folder does not exist.
     func namesNothing(_ topic: ViewTopic) -> Bool {
         guard let view = self.views[topic], view.shown != nil else { return false }
-        return switch topic {
+        return switch topic.local {
         case .service, .node: view.rows.registry.catalogCounts.nodes == 0
         case .meshService(let name):
             view.rows.registry.health(ofMeshService: name.description).value.isEmpty
                 && !view.rows.registry.hasTerminatingGateway(naming: name.description)
         case .keys: view.rows.registry.kvCount == 0
-        case .nodes, .services, .checks, .documents, .meshNames: false
+        case .nodes, .services, .checks, .documents, .meshNames, .far: false
         }
     }
 

@@ -96,7 +96,9 @@ public actor ViewCache {
         let mark = registry.mark(of: topic)
         if var entry = self.entries[topic] {
             entry.lastUse = self.uses
-            if entry.newest.part.appliedIndex >= registry.appliedIndex || entry.mark == mark {
+            // The index of another datacenter goes back with its history.
+            let isNewer: Bool = topic.datacenter == nil && entry.newest.part.appliedIndex >= registry.appliedIndex
+            if isNewer || entry.mark == mark {
                 self.entries[topic] = entry
                 return entry.newest
             }

@@ -33,6 +33,8 @@ struct PreparedAnswer: Sendable {
     var dependsOnToken = false
     /// True if rows were left out that the asker may not see.
     var hidesRows: Bool = false
+    /// True if a prepared query has found nothing here, and names other places.
+    var failsOver: Bool = false
 
     /// A rough estimate of the memory used, rather too high.
     var bytes: Int {
@@ -71,6 +73,9 @@ final class AnswerCache: Sendable {
 
         var kind: Kind
         var domain: DNSName
+        /// Nil for this one.
+        var datacenter: String?
+        var isTranslated: Bool = false
         fileprivate var rights: [UInt8] = []
 
         init(kind: Kind, domain: DNSName) { (self.kind, self.domain) = (kind, domain) }
@@ -118,7 +123,7 @@ final class AnswerCache: Sendable {
 
     func answer(_ key: Key, for asker: DNSAsker, in registry: Registry, make: () -> PreparedAnswer) -> PreparedAnswer {
         if self.limit <= 0 { return make() }
-        let stamp: Stamp = Stamp(key.kind, in: registry, isWhole: asker.hasWholeState)
+        let stamp: Stamp = Stamp(key.kind, in: registry, isWhole: asker.hasWholeState && key.datacenter == nil)
         var key: Key = key
         key.rights = asker.caller.catalogRights
         if let found = self.entries.withLock({ $0.value(for: key) }), found.stamp == stamp { return found.answer }

@@ -23,6 +23,10 @@ struct DNSAsker: Sendable {
     var hidden: HiddenRows?
     /// False if the question is answered from a client agent's view.
     var hasWholeState: Bool = false
+    /// Nil until a question needs more than this datacenter's state.
+    var far: FarFindings?
+    /// The greatest age of another datacenter's rows. Nil if each question must confirm them.
+    var oldest: Nanoseconds?
 }
 
 extension SocketAddress? {

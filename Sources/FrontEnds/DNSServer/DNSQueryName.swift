@@ -1,4 +1,5 @@
 import DNSCodec
+import Registry
 import Units
 
 /// The meaning of a name below our domain, derived only from its labels (see Consul's documentation, "DNS reference").
@@ -52,6 +53,28 @@ enum DNSTarget: Equatable {
         }
     }
 
+    /// The meaning of a name that is unknown here, in the datacenter that it names.
+    static func far(labels: [String]) -> (target: DNSTarget, datacenter: String)? {
+        let marked: Int? = labels.dropFirst().lastIndex { $0.utf8.count == 2 && $0.lowercased() == "dc" }
+        for name in [marked.map { labels[$0 - 1] }, labels.last] {
+            guard let name = name?.lowercased() else { continue }
+            let target = DNSTarget(labels: labels, datacenter: name)
+            if target != .unknown { return (target, name) }
+        }
+        return nil
+    }
+
+    /// Nil if no single topic has the answer.
+    var topic: ViewTopic? {
+        switch self {
+        case .node(let name): .node(named: name)
+        case .service(let name, _): .service(named: name)
+        case .apex: .service(named: "consul")
+        case .connect(let name): .meshService(named: name)
+        case .query, .address, .virtual, .ingress, .emptyNonTerminal, .unknown: nil
+        }
+    }
+
     private static func target(_ keyword: Keyword, _ labels: [String]) -> DNSTarget {
         guard let last = labels.last else { return .emptyNonTerminal }
         switch keyword {
@@ -81,7 +104,7 @@ enum DNSTarget: Equatable {
     }
 
     /// True if the labels after the keyword mean this datacenter: no labels, `<dc>`, or pairs such as `<dc>.dc`,
-    /// `default.ns` and `default.ap`, optionally followed by `<dc>`. Other datacenters can't be reached from here.
+    /// `default.ns` and `default.ap`, optionally followed by `<dc>`.
     private static func isHere(_ suffix: ArraySlice<String>, _ datacenter: String) -> Bool {
         var rest = suffix
         while rest.count >= 2 {

@@ -60,7 +60,7 @@ public struct DNSResponder: Sendable {
         var asker = asker
         if let address = subnet?.address { asker.address = address }
         var work = ResponderWork(
-            settings: self.settings, registry: view.registry,
+            settings: self.settings, view: view,
             cache: self.cache,
             question: query.questions[0],
             isPlainUDP: !overTCP && query.extension == nil, room: overTCP ? 65_535 : self.datagramLimit(query),
@@ -78,7 +78,7 @@ public struct DNSResponder: Sendable {
             DNSDraft(
                 query: query, response: response, overTCP: overTCP, isChoice: work.isChoice, isForeign: work.isForeign,
                 hasFollowed: work.hasFollowed, unaddressed: work.unaddressed, aliases: work.aliases,
-                hosts: work.hosts))
+                hosts: work.hosts, need: work.need))
     }
 
     func finish(_ draft: DNSDraft) -> [UInt8] {
@@ -119,12 +119,20 @@ public struct DNSResponder: Sendable {
         guard let name = self.question(in: packet)?.questions[0].name, ReverseName(name) == nil,
             let domain = self.settings.zone(of: name)
         else { return nil }
+        let labels: [String] = name.labels(before: domain)
+        let target = DNSTarget(labels: labels, datacenter: self.settings.datacenter)
+        guard case .unknown = target, let far = DNSTarget.far(labels: labels) else { return target.topic }
+        return far.target.topic?.at(far.datacenter)
+    }
+
+    /// True if another datacenter may ask this: it names this one, and no view has its rows.
+    func crossesLinks(_ packet: [UInt8]) -> Bool {
+        guard let name = self.question(in: packet)?.questions[0].name, ReverseName(name) == nil,
+            let domain = self.settings.zone(of: name)
+        else { return false }
         return switch DNSTarget(labels: name.labels(before: domain), datacenter: self.settings.datacenter) {
-        case .node(let name): .node(named: name)
-        case .service(let name, _): .service(named: name)
-        case .apex: .service(named: "consul")
-        case .connect(let name): .meshService(named: name)
-        case .query, .address, .virtual, .ingress, .emptyNonTerminal, .unknown: nil
+        case .query, .ingress: true
+        case .apex, .node, .service, .connect, .address, .virtual, .emptyNonTerminal, .unknown: false
         }
     }
 
@@ -220,4 +228,6 @@ struct DNSDraft: Sendable {
     let aliases: [DNSName]
     /// Names outside our domains whose addresses belong in the additional section.
     let hosts: [DNSName]
+    /// A server must get this, and then begin again.
+    var need: FarNeed?
 }

@@ -37,6 +37,7 @@ final class DNSRules: Sendable {
         var recurses: Bool
         var allowsStale: Bool
         var maxStaleNs: UInt64
+        var translates: Bool?
     }
 
     init(_ settings: DNSSettings, _ listener: DNSListenerSettings, group: any EventLoopGroup) {
@@ -54,7 +55,7 @@ final class DNSRules: Sendable {
             compresses: settings.compressesNames, nodeMeta: settings.nodeMetaInAdditional,
             refresh: settings.authorityRefresh, retry: settings.authorityRetry, expire: settings.authorityExpire,
             minimum: settings.authorityMinimum, recurses: settings.offersRecursion, allowsStale: listener.allowsStale,
-            maxStaleNs: listener.maximumStaleness.rawValue)
+            maxStaleNs: listener.maximumStaleness.rawValue, translates: settings.translatesAddresses ? true : nil)
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
         // Texts and whole numbers can always be encoded.
@@ -76,6 +77,7 @@ final class DNSRules: Sendable {
         (settings.authorityRefresh, settings.authorityRetry) = (message.refresh, message.retry)
         (settings.authorityExpire, settings.authorityMinimum) = (message.expire, message.minimum)
         settings.offersRecursion = message.recurses || settings.offersRecursion
+        settings.translatesAddresses = message.translates ?? false
         settings.answerCache = min(settings.answerCache, Self.cacheOfAgents)
         self.responder = DNSResponder(settings: settings)
         self.recursors = message.recurses ? nil : server.recursors

@@ -1,7 +1,9 @@
 import AccessPolicy
 import ClusterAPI
 import DNSCodec
+import FoundationEssentials
 import Logging
+import Protocol
 import Registry
 import Synchronization
 import Threads
@@ -26,15 +28,20 @@ extension DNSServer {
     ///   - agent: the node that received the question. Nil means this one.
     ///   - token: that node's token for questions. Nil means this node's.
     ///   - settings: that node's encoded settings. Empty means this node's.
+    ///   - datacenter: the one that has forwarded the question. Nil for this one.
     public func answer(
         packet: [UInt8], overTCP: Bool, client: [UInt8] = [], from agent: String? = nil, token: String? = nil,
-        settings: [UInt8] = []
+        settings: [UInt8] = [], datacenter: String? = nil
     ) async -> [UInt8] {
         let began = SystemClock.now()
         defer { self.times.add(since: began, until: SystemClock.now()) }
         var job = Job(
             packet: packet, overTCP: overTCP, rules: self.rules(for: settings),
             asker: DNSAsker(agent: agent ?? self.cluster.identity.nodeName, address: client))
+        if let datacenter {
+            guard job.responder.crossesLinks(packet) else { return job.failure }
+            job.asker.far = FarFindings(origin: datacenter)
+        }
         do {
             job.asker.token = token.map { self.callers.forwarded($0) } ?? self.token()
             // These need no caller. An agent may need its recursors to find its first server.
@@ -99,7 +106,19 @@ extension DNSServer {
     private func answer(_ job: Job, by server: any ServerAPI) async throws(ClusterError) -> [UInt8] {
         var job: Job = job
         (job.asker.server, job.asker.hasWholeState) = (server, true)
-        var beginning = self.begin(job, try await self.view(of: server, by: job.rules))
+        job.asker.oldest = job.rules.allowsStale ? job.rules.maximumStaleness : nil
+        let view: ReadView = try await self.view(of: server, by: job.rules)
+        var beginning = self.begin(job, view)
+        // Each alias may lead to another datacenter. One that can't be reached leaves the draft as it is.
+        for _ in 0...ResponderWork.maximumDepth {
+            guard case .draft(let draft) = beginning, let need = draft.need else { break }
+            if case .response(let datacenter) = need {
+                return try await self.forward(job, to: datacenter, from: server)
+            }
+            guard let found = await self.find(need, for: job.asker, at: server) else { break }
+            job.asker.far = found
+            beginning = self.begin(job, view)
+        }
         if case .draft(let draft) = beginning, let service = draft.unaddressed {
             try await self.assignVirtualAddress(to: service, at: server)
             beginning = self.begin(job, try await server.view(.default, timeout: self.listener.viewTimeout))
@@ -120,7 +139,45 @@ extension DNSServer {
         return try await server.view(.default, timeout: self.listener.viewTimeout)
     }
 
+    private func find(_ need: FarNeed, for asker: DNSAsker, at server: any ServerAPI) async -> FarFindings? {
+        var found: FarFindings = asker.far ?? FarFindings()
+        switch need {
+        case .rows(let topic, let datacenter):
+            var view: ReadView?
+            if let oldest = asker.oldest {
+                guard
+                    let last = try? await server.view(of: topic.at(datacenter), timeout: self.listener.viewTimeout).view
+                else { return nil }
+                if last.lastContact <= oldest { view = last }
+            }
+            if view == nil { view = try? await server.catalog(of: datacenter).confirmedView(of: topic) }
+            guard let view else { return nil }
+            found.rows.append((topic.at(datacenter), view))
+        case .failover(let name, let service, let caller):
+            found.failovers[name] = await QueryFailover(
+                service, for: caller, at: server, asker.oldest == nil ? .consistent : .stale, oldest: asker.oldest)
+        case .response: return nil
+        }
+        return found
+    }
+
+    private func forward(_ job: Job, to datacenter: String, from server: any ServerAPI) async throws(ClusterError)
+        -> [UInt8]
+    {
+        var question = PeerDNSRequest()
+        (question.packet, question.tcp, question.settings) = (Data(job.packet), job.overTCP, Data(job.rules.encoded))
+        var token: String = job.asker.token.isEmpty ? self.callers.slots.current.standard.exposed : job.asker.token
+        // Only a global token leaves this datacenter.
+        if self.callers.isEnabled {
+            let accessor: String = self.callers.known(token)?.accessor ?? ""
+            if server.currentView?.reading({ $0.accessToken(accessor).value?.isLocal }) != false { token = "" }
+        }
+        return await self.complete(try await server.catalog(of: datacenter).answer(question, token: token), job)
+    }
+
     // MARK: - At a client agent
+
+    private static let noRows = ReadView(registry: Registry(), lastContact: .zero, knownLeader: false)
 
     /// A client agent asks its recursors about names outside our domains. For a reverse lookup, it asks the server first.
     private func answer(foreign query: DNSMessage, _ job: Job, through forwarder: any RequestForwarder)
@@ -143,7 +200,11 @@ extension DNSServer {
         let answer: [UInt8] = try await forwarder.forward(
             dns: job.packet, overTCP: job.overTCP, client: job.asker.address, token: job.asker.token,
             settings: isOurs ? job.rules.encoded : [])
-        guard job.rules.recursors != nil, let query,
+        return await self.complete(answer, job)
+    }
+
+    private func complete(_ answer: [UInt8], _ job: Job) async -> [UInt8] {
+        guard job.rules.recursors != nil, let query = job.responder.question(in: job.packet),
             let draft = job.responder.draft(completing: answer, to: query, overTCP: job.overTCP)
         else { return answer }
         return await self.complete(draft, job)
@@ -152,15 +213,22 @@ extension DNSServer {
     /// Answers from a view if possible. The server answers questions that need several views or a newer one. If no
     /// server can be reached, the view's answer is better than none.
     private func answerFromView(_ job: Job, or forwarder: any RequestForwarder) async throws(ClusterError) -> [UInt8] {
-        guard job.rules.allowsStale, let topic = job.responder.topic(of: job.packet) else {
+        guard job.rules.allowsStale, let topic = job.responder.topic(of: job.packet),
+            topic.datacenter.map(self.cluster.isLinked) ?? true
+        else {
             return try await self.forward(job, through: forwarder)
         }
-        guard self.cluster.offersView(of: topic, to: job.asker.caller),
+        guard self.cluster.offersView(of: topic, to: job.asker.caller.at(topic.datacenter)),
             var view = try? await self.cluster.view(of: topic, timeout: self.listener.viewTimeout).view
         else { return try await self.answerWithoutView(of: topic, job, through: forwarder) }
         if view.lastContact > job.rules.maximumStaleness { return try await self.forward(job, through: forwarder) }
         if !view.knownLeader, let rows = await self.ownRows(topic, view.registry) {
             view = ReadView(registry: rows, lastContact: view.lastContact, knownLeader: false)
+        }
+        var job: Job = job
+        if topic.datacenter != nil {
+            // An alias to a name of this datacenter must not find the far rows.
+            (job.asker.far, view) = (FarFindings(rows: [(topic, view)]), Self.noRows)
         }
         guard case .draft(let draft) = self.begin(job, view) else {
             return try await self.forward(job, through: forwarder)

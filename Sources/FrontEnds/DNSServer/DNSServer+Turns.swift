@@ -1,10 +1,22 @@
 import ClusterAPI
 import Fairness
+import FoundationEssentials
 import NIOCore
+import Protocol
 import Threads
 import Units
 
 extension DNSServer {
+    /// Answers a server of another datacenter.
+    public func answer(_ question: PeerDNSRequest, token: String, fromDatacenter name: String) async -> [UInt8] {
+        let node: String = DatacenterStatus.nodeName(of: name)
+        return await withTaskExecutorPreference(self.accounts.noteQuestion(from: [], at: node)) {
+            await self.answer(
+                packet: Array(question.packet), overTCP: question.tcp, from: node, token: token,
+                settings: Array(question.settings), datacenter: name)
+        }
+    }
+
     /// Like `answer`, but the work takes turns with that of other callers.
     public func answerInTurn(
         packet: [UInt8], overTCP: Bool, client: [UInt8], from agent: String? = nil, token: String? = nil,

@@ -18,6 +18,8 @@ public struct DNSSettings: Sendable, Equatable {
     /// True if instances in the zone of `locality` come alone, and otherwise those in its region.
     public var prefersLocality: Bool = false
     public var locality: Locality?
+    /// `translate_wan_addrs`
+    public var translatesAddresses: Bool = false
     /// The maximum number of records in an answer about a service over UDP without EDNS.
     public var udpAnswerLimit = 3
     /// `enable_truncate`: sets TC if instances were left out. By default, TC is not set, because the returned instances

@@ -34,7 +34,10 @@ extension AddressQuestions {
 
 extension ResponderWork {
     func address(of node: Node, accepting questions: AddressQuestions) -> String {
-        questions.choose(node.address) { node.taggedAddresses[$0] }
+        if self.translates, let wan = node.wanAddress {
+            return questions.choose(wan) { node.taggedAddresses["wan" + $0.dropFirst(3)] }
+        }
+        return questions.choose(node.address) { node.taggedAddresses[$0] }
     }
 
     func address(of instance: ServiceHealth, accepting questions: AddressQuestions) -> String {
@@ -44,6 +47,7 @@ extension ResponderWork {
 
     /// "" if the instance uses the node's address.
     func ownAddress(of instance: ServiceHealth, accepting questions: AddressQuestions) -> String {
+        if self.translates, let wan = instance.service.taggedWAN?.address, !wan.isEmpty { return wan }
         let tagged = instance.service.taggedAddresses
         let own = questions.choose(instance.service.address) { tag in tagged.first { $0.tag == tag }?.address }
         if self.isCircular, (try? DNSName(own)) == self.question.name,

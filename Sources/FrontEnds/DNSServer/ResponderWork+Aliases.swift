@@ -47,11 +47,13 @@ extension ResponderWork {
         if self.depth >= Self.maximumDepth { return nil }
         self.hasFollowed = true
         var work = ResponderWork(
-            settings: self.settings, registry: self.registry, cache: self.cache,
+            settings: self.settings, view: self.view, cache: self.cache,
             question: DNSQuestion(name: name, type: type), isPlainUDP: self.isPlainUDP, room: self.room,
             asker: self.asker, order: self.order, wallTime: self.wallTime)
         work.depth = self.depth + 1
+        if let place { work.asker.caller = place.homeCaller }
         work.run()
+        self.need = self.need ?? work.need
         self.order = work.order
         return work.code == .noError ? work : nil
     }

@@ -13,16 +13,37 @@ extension ResponderWork {
         let prepared = self.prepared(.query(name: ByteKey(name), isLocation: isLocation)) {
             $0.prepareQuery(name, isLocation: isLocation)
         }
+        if prepared.failsOver { return self.failOver(name, timeToLive: prepared.timeToLive) }
         self.dependsOnClient = prepared.dependsOnClient
         self.answer(prepared, timeToLive: prepared.timeToLive)
     }
 
-    private func prepareQuery(_ name: String, isLocation: Bool) -> PreparedAnswer {
-        // If the template can't be filled in, there is no answer.
-        guard let stored = try? self.registry.preparedQuery(named: name) else { return PreparedAnswer(isThere: false) }
+    private mutating func failOver(_ name: String, timeToLive: UInt32) {
+        guard let found = self.asker.far?.failovers[name] else {
+            guard self.asker.server != nil, let (query, caller) = self.query(named: name) else {
+                return self.concludeUnknown()
+            }
+            return self.conclude(lacking: .failover(name, query.service, caller))
+        }
+        if found.isReduced { self.asker.hidden?.note() }
+        if found.instances.isEmpty, found.isIncomplete { return self.conclude(lacking: nil) }
+        self.place = found.datacenter.map { ($0, self.asker.caller) }
+        let prepared: PreparedAnswer = self.prepare(
+            found.instances, isLocation: self.question.type == .srv, timeToLive: timeToLive)
+        self.answer(prepared, timeToLive: timeToLive)
+    }
+
+    /// The query, and the caller whose rights count for it. Nil also if its template can't be filled in.
+    private func query(named name: String) -> (PreparedQuery, Caller)? {
+        guard let stored = try? self.registry.preparedQuery(named: name) else { return nil }
         let query = self.asker.server.map { stored.opened($0.tokenSecrets) } ?? stored
+        return (query, (query.token.isEmpty ? nil : self.asker.callers?.known(query.token)) ?? self.asker.caller)
+    }
+
+    private func prepareQuery(_ name: String, isLocation: Bool) -> PreparedAnswer {
+        guard let (query, caller) = self.query(named: name) else { return PreparedAnswer(isThere: false) }
         var work = self
-        if !query.token.isEmpty, let caller = self.asker.callers?.known(query.token) { work.asker.caller = caller }
+        work.asker.caller = caller
         var instances = work.seen(self.registry.instances(for: query.service, seenBy: work.asker.caller)).value
         var dependsOnClient = false
         let wish = query.near(agent: self.asker.agent) {
@@ -39,6 +60,7 @@ extension ResponderWork {
             ?? self.settings.timeToLive(ofService: query.service.name)
         var prepared = self.prepare(instances, isLocation: isLocation, timeToLive: timeToLive)
         prepared.timeToLive = timeToLive
+        prepared.failsOver = instances.isEmpty && query.service.failover != PreparedQuery.Failover()
         prepared.isSorted = !near.isEmpty
         prepared.dependsOnAgent = !wish.isEmpty
         prepared.dependsOnClient = dependsOnClient

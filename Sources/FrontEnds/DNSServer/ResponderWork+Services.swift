@@ -114,7 +114,8 @@ extension ResponderWork {
     }
 
     private func cached(_ kind: AnswerCache.Key.Kind, make: (ResponderWork) -> PreparedAnswer) -> PreparedAnswer {
-        let key: AnswerCache.Key = AnswerCache.Key(kind: kind, domain: self.domain)
+        var key = AnswerCache.Key(kind: kind, domain: self.domain)
+        (key.datacenter, key.isTranslated) = (self.place?.name, self.translates)
         let prepared: PreparedAnswer = self.cache.answer(key, for: self.asker, in: self.registry) {
             var work: ResponderWork = self
             let hidden: HiddenRows = HiddenRows()
@@ -137,6 +138,10 @@ extension ResponderWork {
             guard let tag else { return instance }
             if let port, let known = instance.service.ports.first(where: { $0.name.lowercased() == port }) {
                 instance.service.port = known.port
+                // A tagged address has only the default port.
+                for place in instance.service.taggedAddresses.indices {
+                    instance.service.taggedAddresses[place].port = 0
+                }
                 return instance
             }
             return instance.service.tags.contains { $0.lowercased().utf8.elementsEqual(tag.utf8) } ? instance : nil
@@ -238,7 +243,7 @@ extension ResponderWork {
         if self.settings.nodeMetaInAdditional, let nodeName {
             additional += self.metaRecords(instance.node, name: nodeName)
         }
-        let port = UInt16(clamping: instance.service.port)
+        let port = UInt16(clamping: instance.service.translated(if: self.translates).port)
         let data = DNSRecordData.srv(
             DNSServiceLocation(priority: 1, weight: self.weight(of: instance), port: port, target: target))
         // The same target and port with different weights is still one location.

@@ -1,3 +1,5 @@
+import AccessPolicy
+import ClusterAPI
 import DNSCodec
 import Registry
 import Units
@@ -5,7 +7,10 @@ import Units
 /// The work on one question.
 struct ResponderWork {
     let settings: DNSSettings
-    let registry: Registry
+    /// The state in which each name begins.
+    let view: ReadView
+    /// The rows of the datacenter that answers.
+    var registry: Registry
     let cache: AnswerCache
     let question: DNSQuestion
     /// True for UDP without EDNS. Then the answer limit applies.
@@ -45,13 +50,16 @@ struct ResponderWork {
     var dependsOnClient = false
     /// A service of the mesh that has no virtual address yet.
     var unaddressed: String?
+    /// The other datacenter that answers, and the caller with its rights in this one.
+    var place: (name: String, homeCaller: Caller)?
+    var need: FarNeed?
 
     init(
-        settings: DNSSettings, registry: Registry, cache: AnswerCache, question: DNSQuestion, isPlainUDP: Bool,
+        settings: DNSSettings, view: ReadView, cache: AnswerCache, question: DNSQuestion, isPlainUDP: Bool,
         room: Int, asker: DNSAsker, order: SplitMix64, wallTime: UInt32
     ) {
         self.settings = settings
-        self.registry = registry
+        (self.view, self.registry) = (view, view.registry)
         self.cache = cache
         self.question = question
         self.isPlainUDP = isPlainUDP
@@ -76,7 +84,12 @@ struct ResponderWork {
             return
         }
         self.domain = domain
-        let target = DNSTarget(labels: self.question.name.labels(before: domain), datacenter: self.settings.datacenter)
+        let labels: [String] = self.question.name.labels(before: domain)
+        var target = DNSTarget(labels: labels, datacenter: self.settings.datacenter)
+        if case .unknown = target, let far = DNSTarget.far(labels: labels) {
+            target = self.enter(far.datacenter, for: far.target)
+            if self.code == .serverFailure { return }
+        }
         switch target {
         case .apex(let isNameServer): self.answerApex(isNameServer: isNameServer)
         case .node(let name): self.answerNode(name)
@@ -166,7 +179,9 @@ struct ResponderWork {
         return stride(from: 0, to: bytes.count, by: 255).map { Array(bytes[$0..<min($0 + 255, bytes.count)]) }
     }
 
-    func datacenter(of node: Node) -> String { node.datacenter.isEmpty ? self.settings.datacenter : node.datacenter }
+    func datacenter(of node: Node) -> String {
+        self.place?.name ?? (node.datacenter.isEmpty ? self.settings.datacenter : node.datacenter)
+    }
 
     /// `<node>.node.<dc>.consul.` If the node's name contains dots, it becomes several labels. Nil if the result is not
     /// a valid domain name.

@@ -58,6 +58,8 @@ public struct APIRequest: Sendable {
     var uses: Unmanaged<AccessUses>?
     /// The caller that a server has just named. `authorize` uses it once, even if access rights change again meanwhile.
     var identified: Caller?
+    /// Not nil if a view of another datacenter may answer. `caller` then has the rights there, and this one those here.
+    var homeCaller: Caller?
     var phase: ReadPhase = .inTask
     /// The number that the client, or the agent that forwarded this write, has given it.
     public var number: RequestNumber?

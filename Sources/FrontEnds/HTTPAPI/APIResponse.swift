@@ -14,6 +14,8 @@ public struct ReadHeaders: Sendable, Equatable {
     public var consistency: StaticString?
     /// True if the caller may not see everything.
     public var isFiltered = false
+    /// A hash of the rows of another datacenter, whose next history may repeat an index. 0 for this one.
+    var farRows: UInt64 = 0
     /// The cache result of a read with `?cached`. Nil for other reads.
     public var cache: Cache?
 

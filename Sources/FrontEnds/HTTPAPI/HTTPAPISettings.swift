@@ -59,6 +59,8 @@ public struct HTTPAPISettings: Sendable {
     public var mayWrite: (@Sendable (String) -> Bool)?
     /// False to answer 401 for `/v1/coordinate/…` (`disable_coordinates`).
     public var hasCoordinates = true
+    /// `translate_wan_addrs`
+    public var translatesAddresses: Bool = false
     /// The action for callers that match no intention (`default_intention_policy`).
     public var intentionFallback = Intention.Action.deny
     /// The domain of DNS names, without the trailing dot.

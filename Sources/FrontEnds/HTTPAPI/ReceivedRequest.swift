@@ -104,6 +104,8 @@ struct ForwardingAgent: Sendable {
     var hasNewHistory: Bool = false
     /// See `ForwardedHeader.parts`.
     var takesParts: Bool = false
+    /// See `ForwardedHeader.translates`.
+    var translates: Bool = false
 }
 
 /// The few headers that matter. They are "" when the request has none.

@@ -11,7 +11,8 @@ enum CoordinateHandlers {
         if !api.settings.hasCoordinates { throw APIError(401, "Coordinate support disabled") }
     }
 
-    /// Returns only servers, because only they are part of Consul's WAN. Other datacenters have no coordinates here.
+    /// Returns only servers, because only they are part of Consul's WAN. Those of another datacenter lie at its measured
+    /// round trip from this server.
     static func datacenters(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         try self.checkEnabled(api)
         let registry = try await api.view(.stale).registry
@@ -19,12 +20,21 @@ enum CoordinateHandlers {
             CoordinateRow(
                 node: server.node.name, coordinate: registry.coordinate(ofNode: server.node.name).value ?? .origin)
         }
+        var areas: [(name: String, servers: [CoordinateRow])] = [(api.cluster.identity.datacenter, servers)]
+        let own: Coordinate = registry.coordinate(ofNode: api.cluster.identity.nodeName).value ?? .origin
+        for status in (api.datacenters?.statuses ?? []).sorted(by: { $0.name < $1.name }) {
+            guard status.state != .local, let milliseconds = status.roundTripMs else { continue }
+            var place: Coordinate = own
+            place.vector[areas.count % Coordinate.dimensions] += milliseconds / 1000
+            (place.height, place.adjustment) = (0, -own.adjustment - own.height)
+            areas.append((status.name, status.servers.map { CoordinateRow(node: $0.name, coordinate: place) }))
+        }
         return .json(request) { writer in
-            writer.array([api.cluster.identity.datacenter]) { writer, datacenter in
+            writer.array(areas) { writer, area in
                 writer.object { writer in
-                    writer.field("Datacenter", datacenter)
+                    writer.field("Datacenter", area.name)
                     writer.field("AreaID", "wan")
-                    writer.array("Coordinates", servers) { $0.coordinate($1) }
+                    writer.array("Coordinates", area.servers) { $0.coordinate($1) }
                 }
             }
         }

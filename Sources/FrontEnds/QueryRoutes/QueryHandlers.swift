@@ -204,6 +204,13 @@ private struct QueryExecution {
         let caller = try await self.api.caller(of: query, self.request)
         let found = view.registry.instances(for: query.service, connect: connect, seenBy: caller)
         var instances = found.value
+        var failover: QueryFailover?
+        if instances.isEmpty {
+            failover = await QueryFailover(
+                query.service, connect: connect, for: caller, at: try self.api.server,
+                self.request.query.has("cached") ? .stale : self.options.consistency, oldest: self.request.greatestAge)
+            instances = failover?.instances ?? []
+        }
         if query.token.isEmpty { self.request.note(instancesOf: query.service.name) }
         instances.shuffle(by: self.api.surroundings.random)
         let near = query.near(self.request.query["near"], agent: self.agent) {
@@ -212,18 +219,22 @@ private struct QueryExecution {
             return view.registry.allNodes().value.first { $0.address == address && $0.isVisible(to: caller) }?.name
                 ?? ""
         }
-        if !caller.origin(near: near).isEmpty { instances = view.registry.sorted(instances, near: near) }
+        if failover == nil, !caller.origin(near: near).isEmpty {
+            instances = view.registry.sorted(instances, near: near)
+        }
         if self.limit > 0 { instances = Array(instances.prefix(self.limit)) }
-        return self.reply(view, isExecution: true, isFiltered: found.isReduced, capacity: instances.count * 1024) {
+        if failover == nil { instances = self.api.newest(instances) }
+        let isWAN: Bool = self.api.translates(self.request, rowsOf: failover?.datacenter)
+        let isFiltered: Bool = found.isReduced || failover?.isReduced == true
+        return self.reply(view, isExecution: true, isFiltered: isFiltered, capacity: instances.count * 1024) {
             writer in
             writer.field("Service", query.service.name)
-            writer.array("Nodes", self.api.newest(instances)) { $0.instance($1, noneAreNull: true) }
+            writer.array("Nodes", instances) { $0.instance($1.translated(if: isWAN), noneAreNull: true) }
             writer.dnsOptions(of: query)
-            writer.field("Datacenter", self.api.cluster.identity.datacenter)
-            // The number of failover targets that were tried without success. Other datacenters are skipped, because
-            // none is known.
+            writer.field("Datacenter", failover?.datacenter ?? self.api.cluster.identity.datacenter)
+            // There are no peers, so each one counts as tried without success.
             let peers = (query.service.failover.targets ?? []).count { !$0.peer.isEmpty }
-            writer.field("Failovers", instances.isEmpty ? peers : 0)
+            writer.field("Failovers", (failover?.attempts ?? 0) + (instances.isEmpty ? peers : 0))
         }
     }
 

@@ -15,7 +15,9 @@ public enum QueryRoutes {
     ]
 
     private static let coordinates: [Route] = [
-        Route(.get, "/v1/coordinate/datacenters", CoordinateHandlers.datacenters, of: .status, needs: .free),
+        Route(
+            .get, "/v1/coordinate/datacenters", CoordinateHandlers.datacenters, of: .status, needs: .free,
+            answeredBy: .serverOfAgent),
         Route(.get, "/v1/coordinate/nodes", CoordinateHandlers.nodes, of: .node, needs: .byContent, lists: .all(.node)),
         Route(.get, "/v1/coordinate/node/*", CoordinateHandlers.node, of: .node, needs: .named(.read, .node)),
         Route(

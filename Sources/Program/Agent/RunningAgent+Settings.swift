@@ -122,13 +122,18 @@ extension RunningAgent {
     ) -> LocalAgentSettings {
         let address = identity.advertiseAddress
         let family = address.contains(":") ? "ipv6" : "ipv4"
-        let advertised = ["lan": address, "lan_\(family)": address, "wan": address, "wan_\(family)": address]
+        let wan: String = configuration.wanAddresses["wan"] ?? address
+        let advertised: [String: String] = [
+            "lan": address, "lan_\(family)": address, "wan": wan, wan.contains(":") ? "wan_ipv6" : "wan_ipv4": wan,
+        ]
         var settings = configuration.local
         settings.nodeName = identity.nodeName
         settings.nodeUUID = identity.nodeUUID
         settings.datacenter = identity.datacenter
         settings.address = address
-        settings.taggedAddresses = configuration.taggedAddresses.merging(advertised) { $1 }
+        settings.taggedAddresses = configuration.taggedAddresses.merging(advertised) { $1 }.merging(
+            configuration.wanAddresses
+        ) { $1 }
         settings.nodeMeta = self.nodeMeta(configuration)
         settings.seed = .random(in: .min ... .max)
         settings.wallClock = { SystemClock.wallTime() }
@@ -149,6 +154,7 @@ extension RunningAgent {
 
     static func httpSettings(_ configuration: AgentConfiguration) -> HTTPAPISettings {
         var settings = configuration.http
+        if settings.translatesAddresses { settings.responseHeaders.append(("X-Consul-Translate-Addresses", "true")) }
         settings.hasCoordinates = configuration.hasCoordinates
         settings.listsKeysByRight = configuration.access.listsKeysByRight
         settings.refusesExposedTokens = configuration.access.requiresHTTPS
@@ -166,6 +172,7 @@ extension RunningAgent {
 
     static func dnsSettings(_ configuration: AgentConfiguration) throws(DNSCodecError) -> DNSSettings {
         var settings = configuration.dns
+        settings.translatesAddresses = configuration.http.translatesAddresses
         settings.locality = configuration.locality
         try settings.setNames(
             datacenter: configuration.datacenter, domain: "\(configuration.domain).",

@@ -5,7 +5,7 @@ extension ConfigurationKeys {
     static let enterprise = "it is an Enterprise feature"
     private static let asTokens = "policies and roles are kept as long as the tokens that have them"
     static let exposedPorts = "checks go straight to the service, not through its proxy"
-    static let noFederation = "datacenters are linked by serai datacenter join, and only forward requests"
+    static let noFederation = "datacenters are linked by serai datacenter join"
     static let ownTimeouts: String =
         "a client may pause for 30 s in a request, for 60 s in a response, and for 10 min between them"
     static let ownPings: String = "the agent always pings a silent Envoy"
@@ -76,11 +76,9 @@ extension ConfigurationKeys {
     ]
 
     private static let federation: [ConfigurationKey] = [
-        .ignored("advertise_addr_wan", noFederation), .ignored("advertise_addr_wan_ipv4", noFederation),
-        .ignored("advertise_addr_wan_ipv6", noFederation),
         .refused("retry_join_wan", noFederation), .refused("start_join_wan", noFederation),
         .ignored("retry_interval_wan", noFederation), .ignored("retry_max_wan", noFederation),
-        .ignored("translate_wan_addrs", noFederation), .ignored("primary_datacenter", noFederation),
+        .ignored("primary_datacenter", noFederation),
         .refused("primary_gateways", noFederation), .ignored("primary_gateways_interval", noFederation),
     ]
 

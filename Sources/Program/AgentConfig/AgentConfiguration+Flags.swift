@@ -62,7 +62,6 @@ public enum AgentFlags {
 
     /// Consul's flags for keys that are ignored or refused.
     private static let consulOnly: [Flag] = [
-        Flag("advertise-wan", .text, "advertise_addr_wan", "accepted without effect"),
         Flag("disable-host-node-id", .flag, "disable_host_node_id", "accepted without effect"),
         Flag("disable-keyring-file", .flag, "disable_keyring_file", "accepted without effect"),
         Flag("encrypt", .text, "encrypt", "accepted without effect"),

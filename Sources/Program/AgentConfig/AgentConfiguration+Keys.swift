@@ -81,6 +81,15 @@ enum ConfigurationKeys {
             "address at which other nodes reach this one; can be a template",
             flags: ["advertise": "address at which other nodes reach this one"]),
         .used(
+            "advertise_addr_wan", .taggedAddress("wan"), default: "`advertise_addr`",
+            "the node's tagged address `wan`; can be a template",
+            flags: ["advertise-wan": "the node's address for clients in other datacenters"]),
+        .used("advertise_addr_wan_ipv4", .taggedAddress("wan_ipv4"), "the same in DNS for A"),
+        .used("advertise_addr_wan_ipv6", .taggedAddress("wan_ipv6"), "the same in DNS for AAAA"),
+        .used(
+            "translate_wan_addrs", .flag(\.http.translatesAddresses), default: "false",
+            "show the `wan` addresses of other datacenters in HTTP and DNS"),
+        .used(
             "addresses.http", .addresses(\.addresses.http), default: "`client_addr`",
             "address for HTTP; `unix:///path` is a Unix socket"),
         .used("addresses.dns", .addresses(\.addresses.dns), default: "`client_addr`", "address for DNS"),

@@ -37,6 +37,8 @@ public struct AgentConfiguration: Sendable {
     public var nodeMeta: [String: String] = [:]
     /// These are added to the tagged addresses that follow from the advertised address.
     public var taggedAddresses: [String: String] = [:]
+    /// `advertise_addr_wan` and its relatives, by their tags.
+    public var wanAddresses: [String: String] = [:]
     public var datacenter = "dc1"
     /// The locality of services that specify none.
     public var locality: Locality?

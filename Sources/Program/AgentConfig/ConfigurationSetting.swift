@@ -265,12 +265,15 @@ extension ConfigurationSetting {
                 guard let text = input.reader.text(input.key), !text.isEmpty else { return }
                 // Earlier versions ignored the key, so a machine without such an address must still start.
                 let found: [String] = ((try? input.addresses()) ?? []).filter {
-                    IPAddress($0) != nil && $0.contains(":") == tag.hasSuffix("6")
+                    IPAddress($0) != nil && (tag == "wan" || $0.contains(":") == tag.hasSuffix("6"))
                 }
-                if let address = found.first {
+                if let address = found.first, tag.hasPrefix("wan") {
+                    configuration.wanAddresses[tag] = address
+                } else if let address = found.first {
                     configuration.taggedAddresses[tag] = address
                 } else {
-                    configuration.warnings.append("\(input.key) has no effect: it names no address of that family")
+                    let wanted: String = tag == "wan" ? "IP address" : "address of that family"
+                    configuration.warnings.append("\(input.key) has no effect: it names no \(wanted)")
                 }
             }, complaint: { _ in nil })
     }

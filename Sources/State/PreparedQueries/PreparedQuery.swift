@@ -62,11 +62,20 @@ public struct PreparedQuery: Sendable, Equatable, Codable {
         public init() {}
     }
 
-    /// Where to search when there is no healthy instance in this datacenter. Other datacenters are not supported.
+    /// Where to search when there is no healthy instance in this datacenter.
     public struct Failover: Sendable, Equatable, Codable {
         public var nearest = 0
         public var datacenters: [String]?
         public var targets: [Target]?
+
+        /// The datacenters to try, each once.
+        /// - Parameter linked: the nearest first.
+        public func order(among linked: [String]) -> [String] {
+            let named: [String] =
+                (self.datacenters ?? []) + (self.targets ?? []).filter(\.peer.isEmpty).map(\.datacenter)
+            var left: Set<String> = Set(linked)
+            return (Array(linked.prefix(max(0, self.nearest))) + named).filter { left.remove($0) != nil }
+        }
 
         public struct Target: Sendable, Equatable, Codable {
             public var peer = ""

@@ -92,6 +92,7 @@ extension Registry {
             // The index stays 1, because an instance without a new name must not wake anyone.
             for (key, hashed) in self.meshNameIndex.rows.rows { part.services.append(key, hashed) }
         case .meshService(let name): self.addMeshService(name, to: &part)
+        case .far(let local, _): return self.part(local)
         }
         part.index = max(part.index, 1)
         return part
@@ -113,6 +114,8 @@ extension Registry {
         case .documents(let kinds): return kinds.map { UInt128(self.documentIndex($0)) }
         case .meshNames: return [self.meshNameIndex.rows.hash]
         case .meshService: return self.mark(of: .services) + self.mark(of: .documents(ViewTopic.gatewayKind))
+        // The hashes tell the states of two histories apart.
+        case .far: return self.mark(of: .services) + [self.documents.hash, UInt128(self.appliedIndex.rawValue)]
         }
     }
 

@@ -21,6 +21,8 @@ public enum ViewTopic: Sendable, Hashable {
     /// The proxies and native instances of a service, and all terminating gateways with their entries. Their nodes and checks
     /// are included. The name is in ASCII lower case.
     case meshService(ByteKey)
+    /// A topic of another datacenter's catalog. Its indexes are those of that datacenter's log.
+    indirect case far(ViewTopic, datacenter: String)
 
     static let gatewayKind: String = "terminating-gateway"
 
@@ -31,6 +33,26 @@ public enum ViewTopic: Sendable, Hashable {
 }
 
 extension ViewTopic {
+    /// The same rows in another datacenter. Nil and "" stand for this one.
+    public func at(_ datacenter: String?) -> ViewTopic {
+        guard let datacenter, !datacenter.isEmpty else { return self }
+        return .far(self.local, datacenter: datacenter)
+    }
+
+    /// Nil for this one.
+    public var datacenter: String? { if case .far(_, let name) = self { name } else { nil } }
+
+    /// The topic as its own datacenter names it.
+    public var local: ViewTopic { if case .far(let topic, _) = self { topic } else { self } }
+
+    /// True if another datacenter may follow it.
+    public var crossesLinks: Bool {
+        switch self {
+        case .service, .node, .nodes, .services, .checks, .meshNames, .meshService: true
+        case .keys, .documents, .far: false
+        }
+    }
+
     /// The watch keys that are touched when the topic may have changed.
     public var watch: [WatchKey] {
         switch self {
@@ -50,13 +72,14 @@ extension ViewTopic {
                 .sorted { $0.key < $1.key }
         case .meshNames: [WatchKey(table: .services, key: meshNamesWatchKey)]
         case .meshService: [.all(.services)] + ViewTopic.documents(Self.gatewayKind).watch
+        case .far: []
         }
     }
 
     /// A topic that contains all rows of this one, for servers that don't know this one. Nil if there is none.
     public var olderSubstitute: ViewTopic? {
         switch self {
-        case .service, .node, .nodes, .services, .checks, .keys, .documents, .meshService: nil
+        case .service, .node, .nodes, .services, .checks, .keys, .documents, .meshService, .far: nil
         case .meshNames: .services
         }
     }
@@ -75,6 +98,7 @@ extension ViewTopic {
         case .documents: 7
         case .meshNames: 8
         case .meshService: 9
+        case .far(let topic, _): Self.farKinds.lowerBound + topic.kind
         }
     }
 
@@ -84,6 +108,8 @@ extension ViewTopic {
         case .nodes, .services, .meshNames: []
         case .checks(let status): Array((status?.rawValue ?? "").utf8)
         case .documents(let kinds): Array(kinds.joined(separator: ",").utf8)
+        // No text has this byte.
+        case .far(let topic, let datacenter): Array(datacenter.utf8) + [UInt8.max] + topic.key
         }
     }
 
@@ -108,10 +134,17 @@ extension ViewTopic {
             self = .documents(kinds: kinds)
         case 8: self = .meshNames
         case 9: self = .meshService(ByteKey(key))
+        case Self.farKinds:
+            guard let end = key.firstIndex(of: .max),
+                let topic = ViewTopic(kind: kind - Self.farKinds.lowerBound, key: Array(key[(end + 1)...])),
+                topic.crossesLinks
+            else { return nil }
+            self = .far(topic, datacenter: String(decoding: key[..<end], as: UTF8.self))
         default: return nil
         }
     }
 
+    private static let farKinds: Range<UInt32> = 64..<128
     private static let mostKinds = 64
     private static let longestKey = 4096
 }

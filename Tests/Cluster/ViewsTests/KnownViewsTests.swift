@@ -516,3 +516,52 @@ private final class Agent {
         #expect(try Agent(after: self.agent).views.size.views == 0)
     }
 }
+
+@Suite struct FarViewTests {
+    private let far: ViewTopic = ViewTopic.nodes.at("dc2")
+
+    @Test func onlyTopicsOfTheCatalogHaveAFarForm() {
+        for local in [.nodes, .service(named: "a/b"), .checks(.warning), .keys(ByteKey("a")), .documents("a")]
+            as [ViewTopic]
+        {
+            let topic: ViewTopic = local.at("dc2")
+            #expect(ViewTopic(kind: topic.kind, key: topic.key) == (local.crossesLinks ? topic : nil))
+        }
+    }
+
+    @Test func aLeaseConfirmsOnlyAsMuchAsTheServerKnows() throws {
+        let agent = try Agent()
+        try agent.follow(self.far)
+        #expect(agent.views.shownIndex == .zero)
+        agent.pass(30)
+        agent.renew()
+        #expect(agent.found(self.far)?.view.lastContact == .seconds(30))
+        let ages: [String: UInt64] = ["dc2": Nanoseconds.seconds(2).rawValue]
+        agent.take(.renewed(LeaseRenewal(sent: agent.now, serverContact: .zero, position: nil, farAges: ages)))
+        #expect(agent.found(self.far)?.view.lastContact == .seconds(2))
+    }
+
+    @Test func onlyTheEndOfTheLinkRemovesRows() throws {
+        let agent = try Agent()
+        var failure = PeerResponse()
+        (failure.error, failure.errorCode) = ("no", 503)
+        #expect(agent.look(self.far) == "pending")
+        try agent.answer(self.far, with: .success(failure))
+        #expect(agent.look(self.far) == "failed")
+        try agent.answer(self.far)
+        try agent.answer(self.far, with: .success(failure))
+        agent.take(.newHistory)
+        #expect(agent.look(self.far) == "n1")
+        failure.errorCode = 404
+        try agent.answer(self.far, with: .success(failure))
+        #expect(agent.look(self.far) == "failed")
+    }
+
+    @Test func aServerPassesOnTheRowsOfAnEarlierIndex() async throws {
+        let (agent, cache): (Agent, ViewCache) = (try Agent(), ViewCache())
+        let earlier: Registry = agent.registry
+        try agent.register("n2")
+        _ = await cache.version(of: self.far, in: agent.registry)
+        #expect(await cache.version(of: self.far, in: earlier).digest == earlier.part(.nodes).digest)
+    }
+}

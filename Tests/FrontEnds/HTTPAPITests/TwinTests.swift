@@ -26,6 +26,29 @@ import Units
 
     // MARK: - Options, headers and tokens
 
+    @Test func cachedBodiesKeepDatacentersAndTheirHistoriesApart() async throws {
+        let (fast, usual) = (await TwinFixture(isFast: true), await TwinFixture(isFast: false))
+        let targets: [String] = ["", "&dc=dc2", "&dc=dc1", "&dc=dc2"].map { "GET /v1/health/service/web?stale" + $0 }
+        // Both histories have the same indexes.
+        for port in [7001, 7002] {
+            let far = await TwinFixture(isFast: false)
+            await far.register("web", on: 1, port: port, status: "passing")
+            for twin in [fast, usual] { twin.fixture.cluster.link(to: far.fixture.cluster.committed) }
+            for (token, _) in TwinFixture.rules {
+                for target in targets {
+                    let text: String = self.request(target, as: token)
+                    let (answer, expected): (String, String) = (
+                        try await self.ask(fast, text), try await self.ask(usual, text)
+                    )
+                    #expect(answer == expected)
+                    #expect(
+                        answer.contains("\"Port\":\(port)") == (target.hasSuffix("dc2") && token != TwinFixture.id(2)))
+                }
+            }
+        }
+        #expect(fast.counts[.cachedAnswer] > 0)
+    }
+
     @Test(arguments: [1, 2] as [UInt64]) func randomRequestsHaveTheSameAnswersAndEffects(_ seed: UInt64) async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("twins-" + UUID().uuidString).path
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)

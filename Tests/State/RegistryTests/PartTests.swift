@@ -65,6 +65,7 @@ struct PartTests {
                     #expect(view.document(kind, namedExactly: name) == whole.document(kind, namedExactly: name))
                 }
             }
+        case .far: Issue.record("a registry has only its own rows")
         case .meshNames: #expect(view.meshNames().value == whole.meshNames().value)
         case .meshService(let key):
             let name: String = String(decoding: key.bytes, as: UTF8.self)

@@ -1078,61 +1078,109 @@ public nonisolated struct PeerResponse: @unchecked Sendable {
   fileprivate var _storage = _StorageClass.defaultInstance
 }
 
-public nonisolated struct PeerAck: Sendable {
+public nonisolated struct PeerAck: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
   /// to a lease that came without one: what was written down of the node before
   public var coordinate: PeerCoordinate {
-    get {_coordinate ?? PeerCoordinate()}
-    set {_coordinate = newValue}
+    get {_storage._coordinate ?? PeerCoordinate()}
+    set {_uniqueStorage()._coordinate = newValue}
   }
   /// Returns true if `coordinate` has been explicitly set.
-  public var hasCoordinate: Bool {self._coordinate != nil}
+  public var hasCoordinate: Bool {_storage._coordinate != nil}
   /// Clears the value of `coordinate`. Subsequent reads from it will return its default value.
-  public mutating func clearCoordinate() {self._coordinate = nil}
+  public mutating func clearCoordinate() {_uniqueStorage()._coordinate = nil}
 
   /// To a lease: the server's state. Older servers leave these out.
-  public var history: UInt64 = 0
+  public var history: UInt64 {
+    get {_storage._history}
+    set {_uniqueStorage()._history = newValue}
+  }
 
-  public var applied: UInt64 = 0
+  public var applied: UInt64 {
+    get {_storage._applied}
+    set {_uniqueStorage()._applied = newValue}
+  }
 
   /// since the state was last known to be the leader's
-  public var lastContactNs: UInt64 = 0
+  public var lastContactNs: UInt64 {
+    get {_storage._lastContactNs}
+    set {_uniqueStorage()._lastContactNs = newValue}
+  }
 
   /// an agent whose credentials have a lower one renews them; 0 until the first new key
-  public var trustStep: UInt64 = 0
+  public var trustStep: UInt64 {
+    get {_storage._trustStep}
+    set {_uniqueStorage()._trustStep = newValue}
+  }
 
   /// agents spread over this time what they would all do at once. To a report: not 0
-  public var spreadMs: UInt32 = 0
+  public var spreadMs: UInt32 {
+    get {_storage._spreadMs}
+    set {_uniqueStorage()._spreadMs = newValue}
+  }
 
   /// the addresses of the voters
-  public var servers: [String] = []
+  public var servers: [String] {
+    get {_storage._servers}
+    set {_uniqueStorage()._servers = newValue}
+  }
 
   /// a server with fewer agents
-  public var moveTo: String = String()
+  public var moveTo: String {
+    get {_storage._moveTo}
+    set {_uniqueStorage()._moveTo = newValue}
+  }
 
   /// to a report of leases: how many agents the server sends there in this second
-  public var moves: UInt32 = 0
+  public var moves: UInt32 {
+    get {_storage._moves}
+    set {_uniqueStorage()._moves = newValue}
+  }
 
   /// the ids of the servers that were last shut out
-  public var shutOut: [UInt64] = []
+  public var shutOut: [UInt64] {
+    get {_storage._shutOut}
+    set {_uniqueStorage()._shutOut = newValue}
+  }
 
   /// to a first lease: the catalog has the node as failed
-  public var hasFailed_p: Bool = false
+  public var hasFailed_p: Bool {
+    get {_storage._hasFailed_p}
+    set {_uniqueStorage()._hasFailed_p = newValue}
+  }
 
   /// to a lease: the cluster has orders to remove instances of the node
-  public var removalsWait: Bool = false
+  public var removalsWait: Bool {
+    get {_storage._removalsWait}
+    set {_uniqueStorage()._removalsWait = newValue}
+  }
 
   /// to a lease: the linked datacenters, the nearest first
-  public var datacenters: [String] = []
+  public var datacenters: [String] {
+    get {_storage._datacenters}
+    set {_uniqueStorage()._datacenters = newValue}
+  }
+
+  /// to a lease, in a secondary datacenter
+  public var primaryDatacenter: String {
+    get {_storage._primaryDatacenter}
+    set {_uniqueStorage()._primaryDatacenter = newValue}
+  }
+
+  /// to a lease: how old the server's views of each of them may be, in nanoseconds
+  public var farAges: Dictionary<String,UInt64> {
+    get {_storage._farAges}
+    set {_uniqueStorage()._farAges = newValue}
+  }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
-  fileprivate var _coordinate: PeerCoordinate? = nil
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 public nonisolated struct PeerPropose: Sendable {
@@ -4063,93 +4111,167 @@ nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Ack"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{3}shut_out\0\u{3}has_failed\0\u{3}removals_wait\0\u{1}datacenters\0\u{4}!trust_step\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{3}shut_out\0\u{3}has_failed\0\u{3}removals_wait\0\u{1}datacenters\0\u{3}far_ages\0\u{4}\u{2}primary_datacenter\0\u{4}\u{1e}trust_step\0")
+
+  fileprivate class _StorageClass {
+    var _coordinate: PeerCoordinate? = nil
+    var _history: UInt64 = 0
+    var _applied: UInt64 = 0
+    var _lastContactNs: UInt64 = 0
+    var _trustStep: UInt64 = 0
+    var _spreadMs: UInt32 = 0
+    var _servers: [String] = []
+    var _moveTo: String = String()
+    var _moves: UInt32 = 0
+    var _shutOut: [UInt64] = []
+    var _hasFailed_p: Bool = false
+    var _removalsWait: Bool = false
+    var _datacenters: [String] = []
+    var _primaryDatacenter: String = String()
+    var _farAges: Dictionary<String,UInt64> = [:]
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _coordinate = source._coordinate
+      _history = source._history
+      _applied = source._applied
+      _lastContactNs = source._lastContactNs
+      _trustStep = source._trustStep
+      _spreadMs = source._spreadMs
+      _servers = source._servers
+      _moveTo = source._moveTo
+      _moves = source._moves
+      _shutOut = source._shutOut
+      _hasFailed_p = source._hasFailed_p
+      _removalsWait = source._removalsWait
+      _datacenters = source._datacenters
+      _primaryDatacenter = source._primaryDatacenter
+      _farAges = source._farAges
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularMessageField(value: &self._coordinate) }()
-      case 2: try { try decoder.decodeSingularFixed64Field(value: &self.history) }()
-      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.applied) }()
-      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.lastContactNs) }()
-      case 5: try { try decoder.decodeSingularUInt32Field(value: &self.spreadMs) }()
-      case 6: try { try decoder.decodeRepeatedStringField(value: &self.servers) }()
-      case 7: try { try decoder.decodeSingularStringField(value: &self.moveTo) }()
-      case 8: try { try decoder.decodeSingularUInt32Field(value: &self.moves) }()
-      case 9: try { try decoder.decodeRepeatedFixed64Field(value: &self.shutOut) }()
-      case 10: try { try decoder.decodeSingularBoolField(value: &self.hasFailed_p) }()
-      case 11: try { try decoder.decodeSingularBoolField(value: &self.removalsWait) }()
-      case 12: try { try decoder.decodeRepeatedStringField(value: &self.datacenters) }()
-      case 45: try { try decoder.decodeSingularUInt64Field(value: &self.trustStep) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularMessageField(value: &_storage._coordinate) }()
+        case 2: try { try decoder.decodeSingularFixed64Field(value: &_storage._history) }()
+        case 3: try { try decoder.decodeSingularUInt64Field(value: &_storage._applied) }()
+        case 4: try { try decoder.decodeSingularUInt64Field(value: &_storage._lastContactNs) }()
+        case 5: try { try decoder.decodeSingularUInt32Field(value: &_storage._spreadMs) }()
+        case 6: try { try decoder.decodeRepeatedStringField(value: &_storage._servers) }()
+        case 7: try { try decoder.decodeSingularStringField(value: &_storage._moveTo) }()
+        case 8: try { try decoder.decodeSingularUInt32Field(value: &_storage._moves) }()
+        case 9: try { try decoder.decodeRepeatedFixed64Field(value: &_storage._shutOut) }()
+        case 10: try { try decoder.decodeSingularBoolField(value: &_storage._hasFailed_p) }()
+        case 11: try { try decoder.decodeSingularBoolField(value: &_storage._removalsWait) }()
+        case 12: try { try decoder.decodeRepeatedStringField(value: &_storage._datacenters) }()
+        case 13: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufUInt64>.self, value: &_storage._farAges) }()
+        case 15: try { try decoder.decodeSingularStringField(value: &_storage._primaryDatacenter) }()
+        case 45: try { try decoder.decodeSingularUInt64Field(value: &_storage._trustStep) }()
+        default: break
+        }
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    try { if let v = self._coordinate {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
-    } }()
-    if self.history != 0 {
-      try visitor.visitSingularFixed64Field(value: self.history, fieldNumber: 2)
-    }
-    if self.applied != 0 {
-      try visitor.visitSingularUInt64Field(value: self.applied, fieldNumber: 3)
-    }
-    if self.lastContactNs != 0 {
-      try visitor.visitSingularUInt64Field(value: self.lastContactNs, fieldNumber: 4)
-    }
-    if self.spreadMs != 0 {
-      try visitor.visitSingularUInt32Field(value: self.spreadMs, fieldNumber: 5)
-    }
-    if !self.servers.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.servers, fieldNumber: 6)
-    }
-    if !self.moveTo.isEmpty {
-      try visitor.visitSingularStringField(value: self.moveTo, fieldNumber: 7)
-    }
-    if self.moves != 0 {
-      try visitor.visitSingularUInt32Field(value: self.moves, fieldNumber: 8)
-    }
-    if !self.shutOut.isEmpty {
-      try visitor.visitPackedFixed64Field(value: self.shutOut, fieldNumber: 9)
-    }
-    if self.hasFailed_p != false {
-      try visitor.visitSingularBoolField(value: self.hasFailed_p, fieldNumber: 10)
-    }
-    if self.removalsWait != false {
-      try visitor.visitSingularBoolField(value: self.removalsWait, fieldNumber: 11)
-    }
-    if !self.datacenters.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.datacenters, fieldNumber: 12)
-    }
-    if self.trustStep != 0 {
-      try visitor.visitSingularUInt64Field(value: self.trustStep, fieldNumber: 45)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      try { if let v = _storage._coordinate {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+      } }()
+      if _storage._history != 0 {
+        try visitor.visitSingularFixed64Field(value: _storage._history, fieldNumber: 2)
+      }
+      if _storage._applied != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._applied, fieldNumber: 3)
+      }
+      if _storage._lastContactNs != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._lastContactNs, fieldNumber: 4)
+      }
+      if _storage._spreadMs != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._spreadMs, fieldNumber: 5)
+      }
+      if !_storage._servers.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._servers, fieldNumber: 6)
+      }
+      if !_storage._moveTo.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._moveTo, fieldNumber: 7)
+      }
+      if _storage._moves != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._moves, fieldNumber: 8)
+      }
+      if !_storage._shutOut.isEmpty {
+        try visitor.visitPackedFixed64Field(value: _storage._shutOut, fieldNumber: 9)
+      }
+      if _storage._hasFailed_p != false {
+        try visitor.visitSingularBoolField(value: _storage._hasFailed_p, fieldNumber: 10)
+      }
+      if _storage._removalsWait != false {
+        try visitor.visitSingularBoolField(value: _storage._removalsWait, fieldNumber: 11)
+      }
+      if !_storage._datacenters.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._datacenters, fieldNumber: 12)
+      }
+      if !_storage._farAges.isEmpty {
+        try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufUInt64>.self, value: _storage._farAges, fieldNumber: 13)
+      }
+      if !_storage._primaryDatacenter.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._primaryDatacenter, fieldNumber: 15)
+      }
+      if _storage._trustStep != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._trustStep, fieldNumber: 45)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: PeerAck, rhs: PeerAck) -> Bool {
-    if lhs._coordinate != rhs._coordinate {return false}
-    if lhs.history != rhs.history {return false}
-    if lhs.applied != rhs.applied {return false}
-    if lhs.lastContactNs != rhs.lastContactNs {return false}
-    if lhs.trustStep != rhs.trustStep {return false}
-    if lhs.spreadMs != rhs.spreadMs {return false}
-    if lhs.servers != rhs.servers {return false}
-    if lhs.moveTo != rhs.moveTo {return false}
-    if lhs.moves != rhs.moves {return false}
-    if lhs.shutOut != rhs.shutOut {return false}
-    if lhs.hasFailed_p != rhs.hasFailed_p {return false}
-    if lhs.removalsWait != rhs.removalsWait {return false}
-    if lhs.datacenters != rhs.datacenters {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._coordinate != rhs_storage._coordinate {return false}
+        if _storage._history != rhs_storage._history {return false}
+        if _storage._applied != rhs_storage._applied {return false}
+        if _storage._lastContactNs != rhs_storage._lastContactNs {return false}
+        if _storage._trustStep != rhs_storage._trustStep {return false}
+        if _storage._spreadMs != rhs_storage._spreadMs {return false}
+        if _storage._servers != rhs_storage._servers {return false}
+        if _storage._moveTo != rhs_storage._moveTo {return false}
+        if _storage._moves != rhs_storage._moves {return false}
+        if _storage._shutOut != rhs_storage._shutOut {return false}
+        if _storage._hasFailed_p != rhs_storage._hasFailed_p {return false}
+        if _storage._removalsWait != rhs_storage._removalsWait {return false}
+        if _storage._datacenters != rhs_storage._datacenters {return false}
+        if _storage._primaryDatacenter != rhs_storage._primaryDatacenter {return false}
+        if _storage._farAges != rhs_storage._farAges {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -16,6 +16,8 @@ public enum ForwardedHeader {
     public static let audit = "X-Serai-Audit"
     /// The agent has seen another history a short time ago. So the request's `?index` may be from that one.
     public static let newHistory = "X-Serai-New-History"
+    /// The node that the client has asked has `translate_wan_addrs`.
+    public static let translates: String = "X-Serai-Translate"
     /// In a request: the tag of the body that the agent has for this target. In an answer: the tag of its body, which is left
     /// out if the agent has it. An answer has it only if the request has this header, which may be empty.
     public static let body: String = "X-Serai-Body"

@@ -69,6 +69,10 @@ extension AgentService {
             let end: UInt64 = (now + time).rawValue - self.ports.surroundings.random(time.rawValue / 2)
             time = Instant(nanoseconds: end - end % 1_000_000_000).since(now)
         }
+        if topic.datacenter != nil {
+            let task: Task<Void, Never> = Task { [time] in reply(await self.answer(request, far: topic, within: time)) }
+            return { task.cancel() }
+        }
         let held: Held = Held(request, topic, began: now, time: time, reply: reply)
         self.goOn(held)
         return { held.cancel() }
@@ -105,7 +109,9 @@ extension AgentService {
         response.view.applied = registry.appliedIndex.rawValue
         (response.view.lastContactNs, response.view.knownLeader) = (view.lastContact.rawValue, view.knownLeader)
         for (place, hash) in request.compared.prefix(ViewQuestion.comparedMax).enumerated() where !Task.isCancelled {
-            guard let topic = ViewTopic(kind: hash.kind, key: Array(hash.key)), self.denial(of: topic) == nil else {
+            guard let topic = ViewTopic(kind: hash.kind, key: Array(hash.key)), self.denial(of: topic) == nil,
+                topic.datacenter == nil
+            else {
                 continue
             }
             let version: ViewCache.Version = await self.ports.viewCache.version(of: topic, in: registry)
@@ -186,6 +192,58 @@ extension AgentService {
         if self.ports.withLeases({ $0.isDismissing }) { return .answer(Self.stopping) }
         // If nothing changed up to a later index, the version is still current at that index.
         return .wait(version.part.watch, after: max(version.part.appliedIndex, view.registry.appliedIndex))
+    }
+
+    /// Passes on this server's view of another datacenter. Only a refusal makes the agent drop its rows.
+    private func answer(_ request: PeerViewRequest, far topic: ViewTopic, within time: Nanoseconds) async
+        -> PeerResponse
+    {
+        let began: Instant = self.ports.surroundings.now()
+        do throws(ClusterError) {
+            guard let node = self.ports as? any NodeAPI else { throw .noPath }
+            while !Task.isCancelled, !self.ports.isStopping, !self.ports.withLeases({ $0.isDismissing }) {
+                switch try await self.look(at: topic, of: node, request, since: began, until: began + time) {
+                case .answer(let response): return response
+                case .wait(_, let seen):
+                    // Each look keeps the server's view in use.
+                    let left: Nanoseconds = min((began + time).since(self.ports.surroundings.now()), .seconds(300))
+                    try await node.waitForChange(of: topic, after: seen, timeout: left)
+                }
+            }
+            return Self.stopping
+        } catch {
+            if error.isNoPath { return .failure(.notFound, "\(error)") }
+            if case .refused(let kind, let text) = error { return .failure(kind, text) }
+            return .failure(.unavailable, "\(error)")
+        }
+    }
+
+    private func look(
+        at topic: ViewTopic, of node: any NodeAPI, _ request: PeerViewRequest, since began: Instant,
+        until deadline: Instant
+    ) async throws(ClusterError) -> Finding {
+        let (cache, digest): (ViewCache, [UInt8]) = (self.ports.viewCache, Array(request.digest))
+        if request.waitMs > 0, let pause = await cache.pause(of: topic, at: self.ports.surroundings.now()) {
+            try? await self.ports.surroundings.pause(pause)
+        }
+        var now: Instant = self.ports.surroundings.now()
+        var view: ReadView = try await node.view(of: topic, timeout: Self.readTime).view
+        var version: ViewCache.Version = await cache.version(of: topic, in: view.registry)
+
+        // The agent may have newer rows from another server. These win only if they were confirmed after its request, as
+        // those of a new history are.
+        while version.part.appliedIndex.rawValue < request.applied, version.digest != digest,
+            view.lastContact >= now.since(began)
+        {
+            guard view.knownLeader, !Task.isCancelled else { throw .unreachableDatacenter }
+            try await node.waitForChange(of: topic, after: version.part.appliedIndex, timeout: .milliseconds(500))
+            now = self.ports.surroundings.now()
+            view = try await node.view(of: topic, timeout: Self.readTime).view
+            version = await cache.version(of: topic, in: view.registry)
+        }
+        let hasChanged: Bool = version.digest != digest || version.part.index > request.index
+        guard hasChanged || deadline <= now else { return .wait([], after: version.part.appliedIndex) }
+        return .answer(await self.answer(hasChanged ? version : nil, topic, digest, view, held: now.since(began)))
     }
 
     /// - Parameter version: nil if the agent is up to date.

@@ -173,7 +173,9 @@ enum CatalogHandlers {
         let query: (Registry) throws(APIError) -> Answer<[Node]> = { near.sorted($0.allNodes(), in: $0, \.name) }
         return try await api.read(request, isCatalog: true, query) { nodes, mark in
             .json(request, mark: mark, capacity: nodes.count * 300) { writer in
-                writer.array(nodes) { if meta.admits($1), filter.admits($1) { $0.node($1) } }
+                writer.array(nodes) {
+                    if meta.admits($1), filter.admits($1) { $0.node($1.translated(if: api.translates(request))) }
+                }
             }
         }
     }
@@ -230,7 +232,9 @@ enum CatalogHandlers {
             .json(request, mark: mark, capacity: instances.count * 512) { writer in
                 let named = NamedDefaults(request)
                 writer.array(instances) {
-                    if meta.admits($1.node), filter.admits($1) { $0.catalogInstance($1, in: named) }
+                    if meta.admits($1.node), filter.admits($1) {
+                        $0.catalogInstance($1.translated(if: api.translates(request)), in: named)
+                    }
                 }
             }
         }
@@ -246,11 +250,13 @@ enum CatalogHandlers {
             .json(request, mark: mark) { writer in
                 guard let found else { return writer.null() }
                 writer.object { writer in
-                    writer.field("Node") { $0.node(found.node, in: .init(request)) }
+                    writer.field("Node") {
+                        $0.node(found.node.translated(if: api.translates(request)), in: .init(request))
+                    }
                     writer.object("Services") { writer in
                         for service in found.services where filter.admits(service) {
                             writer.key(text: service.id)
-                            writer.service(service)
+                            writer.service(service.translated(if: api.translates(request)))
                         }
                     }
                 }
@@ -265,10 +271,16 @@ enum CatalogHandlers {
             .json(request, mark: mark) { writer in
                 writer.object { writer in
                     writer.key("Node")
-                    if let found { writer.node(found.node) } else { writer.null() }
+                    if let found {
+                        writer.node(found.node.translated(if: api.translates(request)))
+                    } else {
+                        writer.null()
+                    }
                     writer.key("Services")
                     if let found {
-                        writer.array(found.services.filtered(by: filter)) { $0.service($1) }
+                        writer.array(found.services.filtered(by: filter)) {
+                            $0.service($1.translated(if: api.translates(request)))
+                        }
                     } else {
                         writer.null()
                     }

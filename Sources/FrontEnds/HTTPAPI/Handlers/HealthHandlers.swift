@@ -12,6 +12,7 @@ enum HealthHandlers {
         let passing = try request.flag("passing") ?? false
         let tags = request.query.isEmpty ? [] : request.query.all("tag")
         let meta = MetaFilter(request.query)
+        let isWAN: Bool = api.translates(request)
         let near = Near(request, api)
         let query: @Sendable (Registry) throws(APIError) -> Answer<[ServiceHealth]> = {
             [caller = request.caller] registry in
@@ -20,9 +21,9 @@ enum HealthHandlers {
         }
         let reply: @Sendable ([ServiceHealth], ReadHeaders) throws(APIError) -> APIResponse = { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 1024) { writer in
-                writer.array(api.newest(instances)) { writer, instance in
+                writer.array(request.readsFarView ? instances : api.newest(instances)) { writer, instance in
                     guard meta.admits(instance.node), filter.admits(instance) else { return }
-                    writer.instance(instance)
+                    writer.instance(instance.translated(if: isWAN))
                 }
             }
         }
@@ -72,7 +73,7 @@ enum HealthHandlers {
         }
         return try await api.read(request, isCatalog: true, filtered) { checks, mark in
             .json(request, mark: mark, capacity: checks.count * 320) {
-                $0.checks(api.newest(checks).filtered(by: filter))
+                $0.checks((request.readsFarView ? checks : api.newest(checks)).filtered(by: filter))
             }
         }
     }

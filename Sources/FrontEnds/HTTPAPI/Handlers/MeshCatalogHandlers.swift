@@ -23,7 +23,11 @@ enum MeshCatalogHandlers {
         }
         return try await api.readRegistrations(request, query) { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 512) { writer in
-                writer.array(instances) { if meta.admits($1.node), filter.admits($1) { $0.catalogInstance($1) } }
+                writer.array(instances) {
+                    if meta.admits($1.node), filter.admits($1) {
+                        $0.catalogInstance($1.translated(if: api.translates(request)))
+                    }
+                }
             }
         }
     }
@@ -54,7 +58,9 @@ enum MeshCatalogHandlers {
             .json(request, mark: mark, capacity: instances.count * 1024) { writer in
                 writer.array(instances) { writer, instance in
                     if passing, instance.status != .passing { return }
-                    if meta.admits(instance.node), filter.admits(instance) { writer.instance(instance) }
+                    if meta.admits(instance.node), filter.admits(instance) {
+                        writer.instance(instance.translated(if: api.translates(request)))
+                    }
                 }
             }
         }

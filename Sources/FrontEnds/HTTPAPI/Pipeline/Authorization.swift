@@ -43,6 +43,7 @@ extension HTTPAPI {
         guard let caller = request.identified ?? self.callers.known(request.token) ?? self.callerBeforeServers(route)
         else { return false }
         request.caller = caller
+        if request.readsFarView { (request.homeCaller, request.caller) = (caller, caller.at(request.query["dc"])) }
         request.uses = self.uses.map { .passUnretained($0) }
         // A request that waits is identified again.
         request.identified = nil

@@ -1,3 +1,4 @@
+import AccessPolicy
 import ClusterAPI
 import Units
 
@@ -40,7 +41,13 @@ extension HTTPAPI {
         case .identify where request.phase.isOnLoop: return APIResponse(result: .needsTask)
         case .identify:
             var request = request
-            request.identified = try await self.identify(request)
+            do throws(APIError) {
+                request.identified = try await self.identify(request)
+            } catch {
+                // It may be a local token of the other datacenter.
+                guard admitted.readsFarView, error.status == 403 || error.status == 429 else { throw error }
+                return try await self.askInPlaceOfView(request)
+            }
             return try await self.answerByRoute(request)
         // Only a server can park requests.
         case .forward where request.phase.isOnLoop, .view where request.phase.isOnLoop,
@@ -49,11 +56,11 @@ extension HTTPAPI {
         case .travel(let datacenter): return try await self.answer(admitted, in: datacenter)
         case .relay: return try await self.answerByRelay(admitted)
         case .forward(let forwarder): return try await self.forward(admitted, by: forwarder)
-        case .view(let route, let forwarder):
+        case .view(let route):
             guard let found = await self.topicView(for: admitted, route) else {
-                try self.checkRates(admitted)
-                return try await self.revalidate(admitted, route, by: forwarder)
+                return try await self.revalidate(admitted, route)
             }
+            if self.forwarder == nil { try self.checkRates(admitted) }
             admitted.source = .view(found.topic, isCacheHit: found.view.wasThere)
             return try await self.handle(admitted, by: route)
         case .handle(let route): return try await self.handle(admitted, by: route)
@@ -67,8 +74,8 @@ extension HTTPAPI {
         case identify
         /// A client agent forwards the request.
         case forward(any RequestForwarder)
-        /// A client agent answers from a view, or else forwards the request.
-        case view(Route, any RequestForwarder)
+        /// A view answers, or else the request is forwarded. A server has views only of other datacenters.
+        case view(Route)
         /// A server asks its relay first.
         case relay
         /// A server forwards the request to this datacenter.
@@ -87,6 +94,10 @@ extension HTTPAPI {
         try request.readIdempotencyKey(for: route)
         try self.refuseUnavailable(route, request)
         try request.checkCacheControl(for: route)
+        if self.hasFarView(for: request, route) {
+            request.homeCaller = .nobody
+            return try self.authorize(&request, to: route) ? .view(route) : .identify
+        }
         if let forwarder = self.forwarder(for: route) {
             // `?cached` must work without servers, also during a migration.
             guard route.view != nil, request.asksForView, self.isThisDatacenter(request.query["dc"]),
@@ -95,7 +106,7 @@ extension HTTPAPI {
                 try self.checkRates(request)
                 return .forward(forwarder)
             }
-            return try self.authorize(&request, to: route) ? .view(route, forwarder) : .identify
+            return try self.authorize(&request, to: route) ? .view(route) : .identify
         }
         if let datacenter = self.otherDatacenter(of: request, route) { return .travel(datacenter) }
         if !request.hasPassedRelay, self.isRelayed(route) { return .relay }

@@ -38,7 +38,9 @@ extension HTTPAPI {
     private func limitedCaller(of request: APIRequest) -> Caller? {
         // If the route needs no right, its handler may still answer for the token.
         let isAdmitted = request.caller !== Caller.nobody
-        guard let caller = isAdmitted ? request.caller : self.callers.known(request.token) else { return nil }
+        guard let caller = isAdmitted ? request.homeCaller ?? request.caller : self.callers.known(request.token) else {
+            return nil
+        }
         // A client agent gets access control without a restart.
         if caller.isUnlimited { return self.callers.modeOfServers == nil ? nil : caller }
         return isAdmitted || caller.kind == .token ? caller : nil
@@ -87,7 +89,7 @@ extension APIRequest {
         var request = try self.asking(with: self.query.parameters.filter { !Self.waitParameters.contains($0.name) })
         if request.phase.allowsParking { request.phase = .parkable }
         request.source = .server
-        request.caller = .nobody
+        (request.caller, request.homeCaller) = (.nobody, nil)
         return request
     }
 

@@ -19,6 +19,8 @@ import Units
 final class AnswerCache: Sendable {
     private struct Entry {
         var index: UInt64
+        /// See `ReadHeaders`.
+        var farRows: UInt64
         var outputs: Outputs
         /// Nil when the body was too large for the cache.
         var body: CachedBody?
@@ -66,9 +68,11 @@ final class AnswerCache: Sendable {
     }
 
     /// - Parameter outputs: the current version and time.
-    func body(_ key: [UInt8], index: UInt64, _ outputs: Outputs) -> (body: CachedBody, isFiltered: Bool)? {
+    func body(_ key: [UInt8], index: UInt64, farRows: UInt64, _ outputs: Outputs) -> (
+        body: CachedBody, isFiltered: Bool
+    )? {
         self.state.withLock { state in
-            guard let entry = state.entries.value(for: key), entry.index == index,
+            guard let entry = state.entries.value(for: key), entry.index == index, entry.farRows == farRows,
                 entry.outputs.version == outputs.version || outputs.time.since(entry.outputs.time) < Self.outputsAge
             else { return nil }
             return entry.body.map { ($0, entry.isFiltered) }
@@ -92,15 +96,16 @@ final class AnswerCache: Sendable {
     /// - Parameter began: when the request began.
     func store(
         _ body: ByteBuffer, as key: [UInt8], index: UInt64, _ outputs: Outputs, _ headerRules: HeaderRules,
-        isFiltered: Bool, began: Instant
+        mark: ReadHeaders, began: Instant
     ) -> CachedBody? {
         // Anybody can ask for any number of empty lists. They must not displace the bodies of others.
         if self.limit <= 0 || headerRules.isPartial && body.readableBytes <= 4 { return nil }
         // One very large body would displace all others.
         let cached = body.readableBytes <= self.limit / 8 ? CachedBody(Self.fitted(body)) : nil
         let entry = Entry(
-            index: cached == nil ? .max : index, outputs: outputs, body: cached, size: body.readableBytes,
-            headerRules: headerRules, isFiltered: isFiltered)
+            index: cached == nil ? .max : index, farRows: mark.farRows, outputs: outputs, body: cached,
+            size: body.readableBytes,
+            headerRules: headerRules, isFiltered: mark.isFiltered)
         let bytes: Int = (cached == nil ? 0 : body.readableBytes) + key.count + 256
         self.state.withLock { state in
             if began >= state.historyBegan {
@@ -142,7 +147,7 @@ extension APIRequest {
         var key: [UInt8] = []
         for parameter in self.query.parameters {
             switch parameter.name {
-            case "index", "wait", "stale", "consistent", "cached", "max_stale", "token", "dc": break
+            case "index", "wait", "stale", "consistent", "cached", "max_stale", "token": break
             default:
                 if key.isEmpty {
                     key.reserveCapacity(self.target.utf8.count + 8)
@@ -150,6 +155,11 @@ extension APIRequest {
                 }
                 key.append(part: parameter.name.utf8)
                 key.append(part: parameter.value.utf8)
+                if parameter.name == "dc" {
+                    // These decide whether addresses are translated.
+                    let agent: ForwardingAgent = self.received.agent
+                    key.append(!agent.isAgent ? 0 : !agent.translates ? 1 : agent.isLink ? 2 : 3)
+                }
             }
         }
         return key.isEmpty ? self.path : key
@@ -184,12 +194,11 @@ extension HTTPAPI {
         _ view: ReadView
     ) -> APIResponse? {
         let index = view.reading { headerRules.index($0) }
-        guard index > options.index,
-            let found = self.answerCache.body(key, index: index, self.outputs(for: headerRules))
-        else {
-            return nil
-        }
+        guard index > options.index else { return nil }
         var mark: ReadHeaders = self.mark(headerRules, request, options, view, index)
+        guard
+            let found = self.answerCache.body(key, index: index, farRows: mark.farRows, self.outputs(for: headerRules))
+        else { return nil }
         mark.isFiltered = found.isFiltered
         return APIResponse(cached: found.body, mark: mark)
     }
@@ -234,14 +243,15 @@ extension HTTPAPI {
             // The version is read before the body is written. So the body may contain newer outputs, but never older ones.
             let shown = self.outputs(for: headerRules)
             // Nothing has changed while the request waited.
-            if let index = mark.index, let found = self.answerCache.body(key, index: index, shown) {
+            if let index = mark.index,
+                let found = self.answerCache.body(key, index: index, farRows: mark.farRows, shown)
+            {
                 return APIResponse(cached: found.body, mark: mark)
             }
             var response = try reply(value, mark)
             if response.status == 200, case .json = response.content, let index = mark.index {
                 response.cached = self.answerCache.store(
-                    response.body, as: key, index: index, shown, headerRules, isFiltered: mark.isFiltered,
-                    began: request.began)
+                    response.body, as: key, index: index, shown, headerRules, mark: mark, began: request.began)
             }
             return response
         }

@@ -204,6 +204,10 @@ extension HTTPAPI {
     ) -> ReadHeaders {
         var mark = ReadHeaders(view, index: index)
         mark.consistency = options.consistencyName
+        if request.readsFarView {
+            let hashes: StateHashes = view.reading { $0.hashes }
+            mark.farRows = UInt64(truncatingIfNeeded: hashes.nodes &+ hashes.services &+ hashes.checks)
+        }
         if request.query.has("cached"), acceptsCached || request.has(.acceptsCached) {
             switch request.source {
             case .server: mark.cache = .init(isHit: true, age: .zero)

@@ -52,7 +52,7 @@ extension APIRequest {
     }
 
     /// The maximum age that the client accepts (`?max_stale`, `Cache-Control: max-age`). Nil for any.
-    var greatestAge: Nanoseconds? {
+    public var greatestAge: Nanoseconds? {
         var ages: [Nanoseconds] = []
         if self.mayBeStale, let text = self.query.first("max_stale"), let age = GoDuration.parse(text) {
             ages.append(age)
@@ -93,12 +93,12 @@ extension HTTPAPI {
 
     /// Asks a server in place of a view that is missing or too old. If that fails, `stale-if-error` may still allow the view.
     func revalidate(
-        _ request: APIRequest, _ route: Route, by forwarder: any RequestForwarder
+        _ request: APIRequest, _ route: Route
     ) async throws(APIError) -> APIResponse {
-        guard let age = request.greatestAgeAfterError else { return try await self.forward(request, by: forwarder) }
+        guard let age = request.greatestAgeAfterError else { return try await self.askInPlaceOfView(request) }
         let response: APIResponse
         do throws(APIError) {
-            response = try await self.forward(request, by: forwarder)
+            response = try await self.askInPlaceOfView(request)
         } catch {
             response = error.response
         }
@@ -120,7 +120,9 @@ extension HTTPAPI {
 
     private func topic(for request: APIRequest, _ route: Route) -> ViewTopic? {
         guard request.asksForView else { return nil }
-        guard let topic = route.view?(request), self.cluster.offersView(of: topic, to: request.caller) else {
+        let datacenter: String? = request.readsFarView ? request.query["dc"] : nil
+        guard let topic = route.view?(request)?.at(datacenter), self.cluster.offersView(of: topic, to: request.caller)
+        else {
             return nil
         }
         return topic

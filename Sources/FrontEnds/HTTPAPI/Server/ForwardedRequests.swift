@@ -79,6 +79,7 @@ extension HTTPAPI {
             agent.isOwnCall = named == nil
             agent.id = peer.last(ForwardedHeader.agentID) ?? ""
             agent.takesParts = peer.headers.last { $0.name == ForwardedHeader.parts } != nil
+            agent.translates = peer.method == "GET" && peer.last(ForwardedHeader.translates) != nil
             agent.isAudited = peer.last(ForwardedHeader.audit) != nil
             agent.hasNewHistory = !target.query.isEmpty && peer.last(ForwardedHeader.newHistory) != nil
         }
@@ -192,6 +193,7 @@ extension HTTPAPI {
             let client = request.clientAddress
             if !client.isEmpty { peer.headers.append(.init("X-Forwarded-For", client)) }
         }
+        if self.wantsWANAddresses(request) { peer.headers.append(.init(ForwardedHeader.translates, "true")) }
         if request.acceptsText { peer.headers.append(.init("Accept", "text/plain")) }
         if self.audit != nil { peer.headers.append(.init(ForwardedHeader.audit, "true")) }
         return peer

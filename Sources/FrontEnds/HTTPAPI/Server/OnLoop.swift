@@ -84,7 +84,7 @@ extension HTTPAPI {
             self.view(options, of: server) { [request] found in
                 loop.run { self.answer(request, by: route, list, from: found, loop, reply) }
             }
-        case .view(let route, _):
+        case .view(let route):
             guard let (topic, found) = self.readyView(for: request, route) else { return false }
             request.source = .view(topic, isCacheHit: found.wasThere)
             self.answer(request, by: route, list, from: .success(found.view), loop, reply)

@@ -3,6 +3,7 @@ import AgentConfig
 import Audit
 import ClusterAPI
 import DNSServer
+import HTTPAPI
 import LocalAgent
 import Threads
 
@@ -14,6 +15,7 @@ struct DNSListeners: NodePart {
     private let times: TimeSamples
     /// The node's instances keep their locality until a restart, and so does DNS.
     private let locality: Locality?
+    private let translatesAddresses: Bool
 
     init(_ node: NodeContext, local: LocalAgent, access: AgentAccess, audit: AuditTrail?) throws {
         let (configuration, times): (AgentConfiguration, TimeSamples) = (node.configuration, TimeSamples())
@@ -35,6 +37,7 @@ struct DNSListeners: NodePart {
         self.forAgents = try self.listening.first ?? server("127.0.0.1", 0)
         self.times = times
         self.locality = configuration.locality
+        self.translatesAddresses = configuration.http.translatesAddresses
     }
 
     private var all: [DNSServer] { self.listening.isEmpty ? [self.forAgents] : self.listening }
@@ -46,6 +49,7 @@ struct DNSListeners: NodePart {
     func prepareReload(to new: AgentConfiguration) throws -> ReloadStep? {
         var settings: DNSSettings = try RunningAgent.dnsSettings(new)
         settings.locality = self.locality
+        settings.translatesAddresses = self.translatesAddresses
         return { [settings] in for server in self.all { server.reload(settings, listener: new.dnsListener) } }
     }
 

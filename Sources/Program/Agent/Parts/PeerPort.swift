@@ -30,7 +30,10 @@ struct PeerPort: NodePart, ServerServices {
     ) {
         self.callers = callers
         self.audit = audit
-        let door = LinkDoor(features.links, audit: audit) { await http.respond(to: $0, within: $1, fromDatacenter: $2) }
+        let resolve: LinkDoor.Resolver = { await names.answer($0, token: $1, fromDatacenter: $2) }
+        let door = LinkDoor(features.links, audit: audit, resolve: resolve) {
+            await http.respond(to: $0, within: $1, fromDatacenter: $2)
+        }
         self.links = (features.links, door)
         self.server = features.server
         self.group = node.group

@@ -14,7 +14,7 @@ struct RTTCommand: AsyncParsableCommand {
             comes from network coordinates, so both nodes must have them.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
-    @Flag(name: .customLong("wan"), help: "Between servers of this datacenter. For others, see serai datacenter list.")
+    @Flag(name: .customLong("wan"), help: "Between a server of this datacenter and any other server.")
     var wan = false
     @Argument(help: "One or two nodes' names.") var nodes: [String] = []
 

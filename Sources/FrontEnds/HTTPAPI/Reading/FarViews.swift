@@ -1,0 +1,54 @@
+import AccessPolicy
+import ClusterAPI
+import Registry
+import Units
+
+// Reads with `?dc` that a view answers. This datacenter checks the rights for them.
+
+extension APIRequest {
+    var readsFarView: Bool { self.homeCaller != nil }
+}
+
+extension HTTPAPI {
+    func hasFarView(for request: APIRequest, _ route: Route) -> Bool {
+        guard !request.query.isEmpty, route.subject == .node || route.subject == .service,
+            let name = request.query.first("dc"), request.asksForView, !request.received.agent.isLink
+        else { return false }
+        return self.cluster.isLinked(to: name) && route.view?(request)?.crossesLinks == true
+    }
+
+    /// An agent asks its server, and a server asks the other datacenter.
+    func askInPlaceOfView(_ request: APIRequest) async throws(APIError) -> APIResponse {
+        if let forwarder = self.forwarder {
+            try self.checkRates(request)
+            return try await self.forward(request, by: forwarder)
+        }
+        let (server, name): (any ServerAPI, String) = (try self.server, request.query["dc"])
+        // A local token would arrive as anonymous, and get an empty list.
+        guard request.readsFarView, let route = request.route, let topic = route.view?(request),
+            server.currentView?.reading({ $0.accessToken(request.caller.accessor).value?.isLocal }) == true
+        else { return try await self.answer(request, in: name) }
+        try self.checkRates(request)
+        var request: APIRequest = request
+        do throws(ClusterError) {
+            request.phase = .prefetched(try await server.catalog(of: name).confirmedView(of: topic))
+        } catch {
+            throw APIError(error)
+        }
+        request.source = .view(topic.at(name), isCacheHit: false)
+        return try await self.handle(request, by: route)
+    }
+
+    /// The node that the client has asked decides.
+    func wantsWANAddresses(_ request: APIRequest) -> Bool {
+        request.isFromAgent ? request.received.agent.translates : self.settings.translatesAddresses
+    }
+
+    /// True if the response shows WAN addresses.
+    /// - Parameter datacenter: where the rows are from, if a failover has found them.
+    public func translates(_ request: APIRequest, rowsOf datacenter: String? = nil) -> Bool {
+        guard self.wantsWANAddresses(request) else { return false }
+        if let datacenter { return request.origin != DatacenterStatus.nodeName(of: datacenter) }
+        return request.readsFarView || request.received.agent.isLink
+    }
+}

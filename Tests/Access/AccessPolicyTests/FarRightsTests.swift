@@ -1,0 +1,23 @@
+import AccessPolicy
+import Registry
+import Testing
+import Units
+
+@Suite struct FarRightsTests {
+    @Test func anAgentKnowsTheRightsInEachDatacenter() throws {
+        let registry = Registry()
+        var token: AccessToken = registry.anonymousAccessToken
+        #expect(registry.accessRights(of: token, outside: "dc1", defaultPolicy: .deny).isEmpty)
+        token.grants.services = [
+            .init(name: "a", datacenters: ["dc1"]), .init(name: "b", datacenters: ["dc2"]), .init(name: "c"),
+        ]
+        let sent = Caller(
+            token, rights: registry.accessRights(of: token, in: "dc1", defaultPolicy: .deny),
+            farRights: registry.accessRights(of: token, outside: "dc1", defaultPolicy: .deny))
+        let caller: Caller = try #require(Caller(wire: sent.wire))
+        #expect(caller.wire == sent.wire)
+        for (place, expected) in [("", ["a", "c"]), ("dc2", ["b", "c"]), ("dc3", ["c"])] {
+            #expect(["a", "b", "c"].filter { caller.at(place).permits(.write(.service, $0)) } == expected)
+        }
+    }
+}
