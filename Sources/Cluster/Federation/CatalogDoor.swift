@@ -15,6 +15,11 @@ public enum ViewGrant {
         if own != .off, asker ?? .off == .off {
             return "a datacenter with access control gives no views to one without it"
         }
+        if own == .deny, asker != .deny {
+            return
+                "a datacenter with the default_policy deny gives no views to one with allow, so DNS, failover and proxies "
+                + "can't find its services: set acl.default_policy to deny in both"
+        }
         let topics: [ViewTopic?] =
             request.compared.isEmpty
             ? [ViewTopic(kind: request.kind, key: Array(request.key))]
@@ -28,7 +33,7 @@ struct CatalogDoor: Sendable {
     let links: DatacenterLinks
     let resolve: LinkDoor.Resolver
     /// In bytes. One link gets half, which is enough for all views of seven servers.
-    let held = Quota(limit: 256 << 20)
+    let held = Quota(limit: 512 << 20)
 
     func answer(_ request: PeerHTTPRequest, from datacenter: String) async -> PeerResponse {
         guard request.headers.count == 1, let token = request.headers.first?.value, request.body.count <= 2 << 20 else {

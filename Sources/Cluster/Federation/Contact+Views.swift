@@ -31,6 +31,7 @@ extension Contact: FarCatalog {
     static var viewSettings: ViewSettings {
         var settings = ViewSettings()
         settings.refusalTime = .seconds(10)
+        (settings.viewsMax, settings.isShared) = (8192, true)
         return settings
     }
 
@@ -101,14 +102,46 @@ extension Contact: FarCatalog {
         guard let address = self.source.withLock({ $0.address }),
             var response = try? await self.pool.connection(to: address, for: .clients).call(
                 call, timeout: .nanoseconds(timeout.rawValue))
-        else { throw .unreachableDatacenter }
-        guard response.error.isEmpty else { return response }
+        else {
+            if !Task.isCancelled { self.noteViewFailure(.failure(.unavailable, "there is no response")) }
+            throw .unreachableDatacenter
+        }
+        guard response.error.isEmpty else { return self.noteViewFailure(response) }
         guard response.http.status == 200, let answer = try? PeerViewAnswer(serializedBytes: Array(response.http.body))
         else {
-            return .failure(.invalid, "the response of \(self.link.name) can't be read")
+            return self.noteViewFailure(.failure(.invalid, "the response of \(self.link.name) can't be read"))
         }
         response.view = answer
         return response
+    }
+
+    @discardableResult
+    private func noteViewFailure(_ response: PeerResponse) -> PeerResponse {
+        // A refusal leaves no rows that could age, so it shows until the next attempt.
+        let time: Nanoseconds =
+            switch response.failureKind {
+            case .tooLarge: .seconds(65)
+            case .denied, .invalid, .tooMany: .seconds(15)
+            default: .zero
+            }
+        let now: Instant = SystemClock.now()
+        self.viewFailure.withLock { last in
+            if last?.shown ?? now <= now + time { last = (String(response.error.prefix(500)), now + time) }
+        }
+        return response
+    }
+
+    /// Probes take another connection, so they say nothing about the rows.
+    func reportViews(in status: inout DatacenterStatus) {
+        guard status.state == .active else { return }
+        let failure: (text: String, shown: Instant)? = self.viewFailure.withLock { $0 }
+        if let age = self.followed.greatestAge, age > .seconds(15) {
+            status.state = .failing
+            status.lastError = "its catalog was last confirmed \(age.rawValue / 1_000_000_000) s ago"
+        }
+        if let failure, status.state == .failing || SystemClock.now() < failure.shown {
+            status.warnings.append("a request for the catalog of \(status.name) has failed: \(failure.text)")
+        }
     }
 
     private static func request(

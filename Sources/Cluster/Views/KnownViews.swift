@@ -105,6 +105,7 @@ public struct KnownViews: Sendable {
             guard ViewTopic(kind: topic.kind, key: topic.key) != nil else {
                 return .failed(.refused(.invalid, "the name is too long for a view"))
             }
+            if self.settings.isShared, self.isFull { return .failed(.tooManyViews) }
             self.views[topic] = View(number: self.nextNumber(), asked: topic, lastUse: now)
             self.ask(about: topic, at: now)
             self.makeRoom()
@@ -276,7 +277,8 @@ public struct KnownViews: Sendable {
         if view.shown != nil { self.wantSave(within: .zero, at: now) }
         view.dropRows()
         // A link may be made at any moment.
-        let time: Nanoseconds = error.isNoPath ? .seconds(2) : self.settings.refusalTime
+        var time: Nanoseconds = error.isNoPath ? .seconds(2) : self.settings.refusalTime
+        if self.settings.isShared, case .refused(.tooLarge, _) = error { time = .seconds(60) }
         (view.refusal, view.failure) = ((error, now + time), error)
         self.directives.append(.changed(topic))
         return time
@@ -359,6 +361,11 @@ public struct KnownViews: Sendable {
     mutating func nextNumber() -> UInt64 {
         self.lastNumber += 1
         return self.lastNumber
+    }
+
+    /// The last quarter is for views that grow. It is more than `makeRoom` frees.
+    private var isFull: Bool {
+        self.views.count >= self.settings.viewsMax || self.size.bytes >= self.settings.bytesMax.rawValue / 4 * 3
     }
 
     /// True if the topic has a view, or if one more is far from pushing out another. The size of a view is unknown until its rows

@@ -13,6 +13,9 @@ public struct ViewSettings: Sendable, Equatable {
     public var firstTime = Nanoseconds.seconds(2)
     /// How long the agent remembers that a topic can't be followed.
     public var refusalTime = Nanoseconds.seconds(60)
+    /// True if a server passes the views on. Its agents would at once ask again for one that was pushed out, so new topics are
+    /// refused instead.
+    public var isShared: Bool = false
 
     public init() {}
 }

@@ -144,11 +144,15 @@ extension DNSServer {
         switch need {
         case .rows(let topic, let datacenter):
             var view: ReadView?
-            if let oldest = asker.oldest {
-                guard
-                    let last = try? await server.view(of: topic.at(datacenter), timeout: self.listener.viewTimeout).view
-                else { return nil }
-                if last.lastContact <= oldest { view = last }
+            if let oldest = asker.oldest, server.offersView(of: topic.at(datacenter), to: asker.caller.at(datacenter)) {
+                do throws(ClusterError) {
+                    let last: ReadView = try await server.view(
+                        of: topic.at(datacenter), timeout: self.listener.viewTimeout
+                    ).view
+                    if last.lastContact <= oldest { view = last }
+                } catch {
+                    guard error == .tooManyViews else { return nil }
+                }
             }
             if view == nil { view = try? await server.catalog(of: datacenter).confirmedView(of: topic) }
             guard let view else { return nil }

@@ -33,8 +33,9 @@ extension ResponderWork {
     mutating func enter(_ datacenter: String, for target: DNSTarget) -> DNSTarget {
         let (topic, caller): (ViewTopic?, Caller) = (target.topic?.at(datacenter), self.asker.caller.at(datacenter))
         var view: ReadView? = self.asker.far?.rows.first { $0.topic == topic }?.view
-        if view == nil, let topic, let server = self.asker.server, let oldest = self.asker.oldest {
-            guard server.offersView(of: topic, to: caller) else { return .unknown }
+        if view == nil, let topic, let server = self.asker.server, let oldest = self.asker.oldest,
+            server.offersView(of: topic, to: caller)
+        {
             if let ready = server.readyView(of: topic)?.view, ready.lastContact <= oldest { view = ready }
         }
         if let view {

@@ -60,6 +60,8 @@ public struct APIRequest: Sendable {
     var identified: Caller?
     /// Not nil if a view of another datacenter may answer. `caller` then has the rights there, and this one those here.
     var homeCaller: Caller?
+    /// True if the view of the other datacenter may not answer, so each state is fetched from there.
+    var fetchesFarRows: Bool = false
     var phase: ReadPhase = .inTask
     /// The number that the client, or the agent that forwarded this write, has given it.
     public var number: RequestNumber?

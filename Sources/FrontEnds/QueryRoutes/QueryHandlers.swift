@@ -226,8 +226,9 @@ private struct QueryExecution {
         if failover == nil { instances = self.api.newest(instances) }
         let isWAN: Bool = self.api.translates(self.request, rowsOf: failover?.datacenter)
         let isFiltered: Bool = found.isReduced || failover?.isReduced == true
-        return self.reply(view, isExecution: true, isFiltered: isFiltered, capacity: instances.count * 1024) {
-            writer in
+        let response: APIResponse = self.reply(
+            view, isExecution: true, isFiltered: isFiltered, failover: failover, capacity: instances.count * 1024
+        ) { writer in
             writer.field("Service", query.service.name)
             writer.array("Nodes", instances) { $0.instance($1.translated(if: isWAN), noneAreNull: true) }
             writer.dnsOptions(of: query)
@@ -236,6 +237,8 @@ private struct QueryExecution {
             let peers = (query.service.failover.targets ?? []).count { !$0.peer.isEmpty }
             writer.field("Failovers", (failover?.attempts ?? 0) + (instances.isEmpty ? peers : 0))
         }
+        guard instances.isEmpty, failover?.isIncomplete == true else { return response }
+        return response.with(QueryFailover.incompleteHeader, "true")
     }
 
     func explain(_ name: String) async throws(APIError) -> APIResponse {
@@ -265,11 +268,17 @@ private struct QueryExecution {
 
     /// Creates an object that ends with the fields about the read.
     private func reply(
-        _ view: ReadView, isExecution: Bool = false, isFiltered: Bool = false, capacity: Int = 1024,
+        _ view: ReadView, isExecution: Bool = false, isFiltered: Bool = false, failover: QueryFailover? = nil,
+        capacity: Int = 1024,
         _ fields: (inout JSONWriter) -> Void
     ) -> APIResponse {
         var mark = self.api.catalogMark(self.request, self.options, view, index: 1, acceptsCached: isExecution)
         mark.isFiltered = isFiltered && self.request.caller.kind == .token
+        if let failover {
+            mark.lastContact = max(mark.lastContact, failover.lastContact)
+            mark.knownLeader = mark.knownLeader && failover.knownLeader
+            if mark.cache != nil { mark.cache = .init(isHit: true, age: failover.lastContact) }
+        }
         return .json(self.request, mark: mark, capacity: capacity) { writer in
             writer.object { writer in
                 fields(&writer)

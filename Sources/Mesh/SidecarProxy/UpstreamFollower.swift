@@ -166,8 +166,7 @@ actor UpstreamFollower {
         defer { timer?.cancel() }
         let path = "/v1/health/connect/\(PercentEncoding.of(target.service))"
         let logger = self.logger
-        // After a link has returned, the index may be the old one. The instances then come at the end of a wait.
-        let follower = BlockingQuery(api: self.api, path: path, query: query, wait: isFar ? 30 : 300)
+        let follower = BlockingQuery(api: self.api, path: path, query: query)
         await follower.run([AgentInstance].self) { found in
             instances.update(found.compactMap { (isFar ? $0.atWANAddress : $0).reaching(port: target.port) })
             await self.settle()

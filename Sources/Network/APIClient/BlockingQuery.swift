@@ -47,6 +47,8 @@ public struct BlockingQuery: Sendable {
             } catch {
                 if Task.isCancelled { return }
                 failures += 1
+                // After a link has returned, the index may be the old one.
+                if (error as? APIClientError)?.refusal?.cause == .noPath { index = 0 }
                 await failed(error, failures)
                 try? await Task.sleep(for: Self.pause(after: failures))
             }

@@ -24,5 +24,7 @@ import Units
         #expect(ViewGrant.denial(of: request, by: .off, at: .off) == nil)
         #expect(ViewGrant.denial(of: request, by: .off, at: .deny) != nil)
         #expect(ViewGrant.denial(of: request, by: nil, at: .deny) != nil)
+        #expect(ViewGrant.denial(of: request, by: .allow, at: .deny) != nil)
+        #expect(ViewGrant.denial(of: request, by: .deny, at: .allow) == nil)
     }
 }

@@ -541,6 +541,15 @@ private final class Agent {
         #expect(agent.found(self.far)?.view.lastContact == .seconds(2))
     }
 
+    @Test func aFullServerKeepsItsViews() throws {
+        var settings = ViewSettings()
+        (settings.viewsMax, settings.isShared) = (1, true)
+        let agent = try Agent(settings)
+        try agent.follow(.nodes)
+        #expect(agent.look(.services) == "failed")
+        #expect(agent.look(.nodes) == "n1")
+    }
+
     @Test func onlyTheEndOfTheLinkRemovesRows() throws {
         let agent = try Agent()
         var failure = PeerResponse()

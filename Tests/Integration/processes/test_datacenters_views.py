@@ -101,6 +101,13 @@ def test_a_local_token_follows_changes_until_it_is_deleted(node, pair):
         assert waiting.result().status == 403
 
 
+def test_a_read_that_nothing_would_wake_returns_soon(node, pair):
+    token = pair[0].token(CATALOG, Local=True)
+    index = node.ask(health("web"), token=token).index
+    for mode in (f"stale&index={index + 10**6}", f"stale&max_stale=1ns&index={index}"):
+        assert node.ask(health("web", mode), token=token, timeout=10).json()
+
+
 def test_a_policy_counts_in_the_datacenters_that_it_names(node, pair):
     server, policy = pair[0].any_server(), {"Name": f"scoped-{node.name}", "Rules": CATALOG}
     made = server.put("/v1/acl/policy", policy)["ID"]
@@ -143,6 +150,8 @@ def test_rows_outlast_silence_but_not_the_link(folder):
             for node in home.nodes:
                 assert node.dig("web.service.dc2.consul") == node.dig("any-web.query.consul") == [LAN]
                 assert node.get(health("web")) and node.get(health("web", "cached"))
+                assert node.get(health("web", "stale&near=_agent"))
+                assert node.get("/v1/query/any-web/execute")["LastContact"] > 10**9
                 for name in ("other.service.dc2.consul", "any-other.query.consul"):
                     assert node.resolve(name).code == SERVER_FAILURE
                 for target in (health("other"), health("web", "stale&max_stale=3s")):

@@ -13,6 +13,12 @@ public struct QueryFailover: Sendable {
     public private(set) var isReduced: Bool = false
     /// True if a datacenter was passed over, because its rows are unknown or too old.
     public private(set) var isIncomplete: Bool = false
+    /// The age of the oldest rows that were searched, and whether all of them are followed at a datacenter with a leader.
+    public private(set) var lastContact: Nanoseconds = .zero
+    public private(set) var knownLeader: Bool = true
+
+    /// Marks a response without instances for which `isIncomplete` is true.
+    public static let incompleteHeader: String = "X-Serai-Failover-Incomplete"
 
     /// Datacenters without contact come last, with their last rows.
     /// - Parameters:
@@ -31,20 +37,32 @@ public struct QueryFailover: Sendable {
                 (self.datacenter, self.attempts) = (name, self.attempts + 1)
                 continue
             }
-            var last: ReadView? = try? await server.view(of: topic.at(name), timeout: .seconds(2)).view
-            let hasContact: Bool = last?.knownLeader ?? false
+            var (last, hasContact): (ReadView?, Bool) = (nil, false)
+            do throws(ClusterError) {
+                last = try await server.view(of: topic.at(name), timeout: .seconds(2)).view
+                hasContact = last?.knownLeader ?? false
+            } catch {
+                hasContact = error == .tooManyViews
+            }
             if consistency == .consistent || last?.lastContact ?? .zero > oldest ?? Nanoseconds(.max) { last = nil }
             var current: ReadView? = hasContact && consistency == .stale ? last : nil
             if hasContact, current == nil { current = try? await server.catalog(of: name).confirmedView(of: topic) }
             if let current {
+                self.noteAge(of: current)
                 self.note(current.registry.instances(for: service, connect: connect, seenBy: caller.at(name)), in: name)
             } else {
                 silent.append((name, last))
             }
         }
         for (name, last) in silent where self.instances.isEmpty {
+            if let last { self.noteAge(of: last) }
             self.note(last?.registry.instances(for: service, connect: connect, seenBy: caller.at(name)), in: name)
         }
+    }
+
+    private mutating func noteAge(of view: ReadView) {
+        self.lastContact = max(self.lastContact, view.lastContact)
+        self.knownLeader = self.knownLeader && view.knownLeader
     }
 
     private mutating func note(_ found: Prefiltered<[ServiceHealth]>?, in name: String) {

@@ -45,7 +45,12 @@ extension HTTPAPI {
                 request.identified = try await self.identify(request)
             } catch {
                 // It may be a local token of the other datacenter.
-                guard admitted.readsFarView, error.status == 403 || error.status == 429 else { throw error }
+                guard admitted.readsFarView, error.status == 403 else { throw error }
+                if self.forwarder == nil,
+                    try self.isLocalToken(self.usedToken(of: request), in: await self.view(.stale))
+                {
+                    throw error
+                }
                 return try await self.askInPlaceOfView(request)
             }
             return try await self.answerByRoute(request)

@@ -12,7 +12,7 @@ extension APIRequest {
 extension HTTPAPI {
     func hasFarView(for request: APIRequest, _ route: Route) -> Bool {
         guard !request.query.isEmpty, route.subject == .node || route.subject == .service,
-            let name = request.query.first("dc"), request.asksForView, !request.received.agent.isLink
+            let name = request.query.first("dc"), request.asksForView(isFar: true), !request.received.agent.isLink
         else { return false }
         return self.cluster.isLinked(to: name) && route.view?(request)?.crossesLinks == true
     }
@@ -36,6 +36,7 @@ extension HTTPAPI {
             throw APIError(error)
         }
         request.source = .view(topic.at(name), isCacheHit: false)
+        request.fetchesFarRows = true
         return try await self.handle(request, by: route)
     }
 

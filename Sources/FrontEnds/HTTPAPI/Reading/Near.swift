@@ -10,7 +10,7 @@ struct Near: Sendable {
 
     init(_ request: APIRequest, _ api: HTTPAPI) {
         self.caller = request.caller
-        let node = request.query["near"]
+        let node: String = request.readsFarView ? "" : request.query["near"]
         // `_agent` means the agent that received the client's request, not the server that answers it.
         self.node = request.caller.origin(
             near: node == "_agent" ? request.origin ?? api.cluster.identity.nodeName : node)

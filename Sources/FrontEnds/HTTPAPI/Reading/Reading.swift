@@ -82,10 +82,14 @@ extension HTTPAPI {
         try self.checkStillWanted(request)
         var answer = try query(view.registry)
         if options.index > 0 && answer.index <= options.index {
+            // Nothing tells of a new history in another datacenter, or of changes without a view.
+            let isBrief: Bool = request.fetchesFarRows || request.readsFarView && options.index > max(answer.index, 1)
+            let longest: Nanoseconds = isBrief ? .seconds(1) : Nanoseconds(.max)
             var pause =
                 request.phase.wait
                 ?? BlockingWait(
-                    first: answer.index, began: self.surroundings.now(), time: self.time(of: options, request))
+                    first: answer.index, began: self.surroundings.now(),
+                    time: min(longest, self.time(of: options, request)))
             // A lower index than before means that the state was replaced by a backup, or that tombstones were
             // collected. The client then starts again from there.
             while answer.index <= options.index && answer.index >= pause.first {
@@ -247,6 +251,9 @@ extension HTTPAPI {
         defer { withExtendedLifetime(slot) {} }
         let change: @Sendable () async throws(ClusterError) -> Void
         switch request.source {
+        case .view where request.fetchesFarRows:
+            change = { [pause = self.surroundings.pause] () async throws(ClusterError) in _ = try? await pause(timeout)
+            }
         case .view(let topic, _):
             let cluster = self.cluster
             change = { () async throws(ClusterError) in

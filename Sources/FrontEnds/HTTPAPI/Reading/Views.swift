@@ -41,8 +41,12 @@ extension APIRequest {
 
     /// True if a view can answer the request, provided that its route has one. Views don't contain the distances between nodes,
     /// and those of the catalog have no config entries.
-    var asksForView: Bool {
-        guard !self.query.isEmpty, self.query["near"].isEmpty, !self.mergesDefaults else { return false }
+    var asksForView: Bool { self.asksForView(isFar: self.readsFarView) }
+
+    func asksForView(isFar: Bool) -> Bool {
+        guard !self.query.isEmpty, !self.mergesDefaults else { return false }
+        // An agent has no distance to the nodes of another datacenter.
+        guard self.query["near"].isEmpty || isFar && self.query["near"] == "_agent" else { return false }
         return self.mayBeStale
             || (self.query.has("cached") && self.has(.acceptsCached) && !self.query.has("consistent"))
     }
@@ -134,6 +138,9 @@ extension HTTPAPI {
         case .server: return try await self.view(consistency)
         case .view(let topic, _):
             do throws(ClusterError) {
+                if request.fetchesFarRows, let name = topic.datacenter, let server = try? self.server {
+                    return try await server.catalog(of: name).confirmedView(of: topic.local)
+                }
                 return try await self.cluster.view(of: topic, timeout: self.settings.readTimeout).view
             } catch {
                 throw APIError(error)

@@ -25,22 +25,38 @@ extension ProxyConfigurations {
         defer { timer.cancel() }
         while !Task.isCancelled {
             let topic: ViewTopic? = self.core.queryResults[call]?.service.map { .meshService(named: $0) }
-            var seen: LogIndex?
-            if let topic { seen = try? await self.follower(topic).state().appliedIndex }
+            var seen: [ViewTopic: LogIndex] = [:]
+            if let topic {
+                seen[topic] = try? await self.follower(topic).state().appliedIndex
+                if let name = self.core.queryResults[call]?.datacenter {
+                    // A silent datacenter must not delay the return to local instances.
+                    let far: ViewTopic = topic.at(name)
+                    seen[far] = try? await self.follower(far).state(within: .milliseconds(250)).appliedIndex
+                }
+            }
             let began: ContinuousClock.Instant = .now
             let answer: QueryAnswer = await self.execute(call)
             self.pass { $0.update(answer, of: call) }
             // A large result or a busy server gets longer pauses.
             let took: Duration = .now - began
             try? await Task.sleep(for: min(max(Self.queryPause.shortest, took * 10), .seconds(5)))
-            if let topic, let seen,
-                (try? await self.world.cluster.waitForChange(of: topic, after: seen, timeout: Self.queryPause.further))
-                    != nil
-            {
-                continue
-            }
+            if await self.waitForChange(after: seen) { continue }
             if topic == nil, self.core.queryResults[call]?.service != nil { continue }
             try? await Task.sleep(for: .nanoseconds(Self.queryPause.further.rawValue))
+        }
+    }
+
+    /// False if it could not wait.
+    private func waitForChange(after seen: [ViewTopic: LogIndex]) async -> Bool {
+        let cluster: any NodeAPI = self.world.cluster
+        return await withTaskGroup(of: Bool.self) { group in
+            for (topic, index) in seen {
+                group.addTask {
+                    (try? await cluster.waitForChange(of: topic, after: index, timeout: Self.queryPause.further)) != nil
+                }
+            }
+            defer { group.cancelAll() }
+            return await group.next() ?? false
         }
     }
 
@@ -52,6 +68,8 @@ extension ProxyConfigurations {
             var (request, header) = (PeerHTTPRequest(), PeerHeader())
             request.method = "GET"
             request.target = "/v1/query/\(PercentEncoding.of(call.name))/execute?connect=true"
+            // A failover then reads the server's view, and fetches nothing over the link.
+            if !self.core.datacenters.isEmpty { request.target += "&cached" }
             if let datacenter = call.datacenter { request.target += "&dc=\(PercentEncoding.of(datacenter))" }
             (header.name, header.value) = ("X-Consul-Token", token)
             if !token.isEmpty { request.headers = [header] }
@@ -59,6 +77,11 @@ extension ProxyConfigurations {
             guard var result = answer.result else { return answer }
             if let other = common.result { result.instances.formIntersection(other.instances) }
             common = QueryAnswer(result: result, problem: common.problem ?? answer.problem)
+        }
+        if let datacenter = call.datacenter, common.problem == nil, common.result?.instances.isEmpty == true {
+            common.problem =
+                "\(datacenter) has no healthy one, or hides them: a local token counts as anonymous there. "
+                + "Give the query a token, or the proxy a global one"
         }
         return common
     }
@@ -73,6 +96,11 @@ extension QueryAnswer {
             // A removed link has only its text in the API.
             if text.hasPrefix(ClusterError.noPath.description) { self.result = QueryResult() }
             self.problem = "\(response.status) \(text)"
+            return
+        }
+        if response.headers.contains(where: { sameName($0.name, QueryFailover.incompleteHeader) }) {
+            self.problem = "a datacenter of its failover does not answer: serai datacenter list shows why"
+            self.lacksFailover = true
             return
         }
         let datacenter: String = body["Datacenter"]?.text ?? ""

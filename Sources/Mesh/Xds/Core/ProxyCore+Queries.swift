@@ -34,6 +34,8 @@ struct QueryAnswer: Sendable {
     /// Nil if the query could not be executed. The last result then stays.
     var result: QueryResult?
     var problem: String?
+    /// True if the datacenter of the query has no instance, and those of another one are unknown.
+    var lacksFailover: Bool = false
 }
 
 extension ProxyCore {
@@ -78,6 +80,9 @@ extension ProxyCore {
     mutating func update(_ answer: QueryAnswer, of call: QueryCall) -> [ProxyDirective] {
         let users: Set<String> = self.needs.users(of: .source(.query(call)))
         if users.isEmpty { return [] }
+        let last: QueryResult = self.queryResults[call] ?? self.saved.queries?[call] ?? QueryResult()
+        var answer: QueryAnswer = answer
+        if answer.lacksFailover, last.datacenter == call.datacenter { answer.result = QueryResult() }
         if let reason = answer.problem {
             let summary: String =
                 answer.result == nil
@@ -87,7 +92,6 @@ extension ProxyCore {
         } else {
             self.clear(.query(call))
         }
-        let last: QueryResult = self.queryResults[call] ?? self.saved.queries?[call] ?? QueryResult()
         var result: QueryResult = answer.result ?? last
         if self.isSettling, answer.problem == nil, result.service == last.service, last.datacenter == nil,
             result.datacenter == nil
