@@ -80,6 +80,8 @@ final class FleetAgent: Sendable {
                     let name: String = "s\(self.layout.service(place, of: self.number))"
                     let body: String = #"{"SecretID":"\#(secret)","ServiceIdentities":[{"ServiceName":"\#(name)"}]}"#
                     _ = try await self.ask("PUT", "/v1/acl/token", body, token: manager)
+                    // The start fills all processors, so a look-up may miss its deadline.
+                    for _ in 0..<5 where (try? await self.callers.find(secret)) != nil { return }
                     _ = try await self.callers.find(secret)
                 }
             }
