@@ -145,7 +145,7 @@ let modules: [Module] = [
     // interface
     Module(
         path: "Cluster/ClusterAPI",
-        imports: ["Cryptography", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates"]),
+        imports: ["Cryptography", "Units", "Protocol", "Registry", "PreparedQueries", "AccessPolicy", "Certificates"]),
     // features
     Module(
         path: "Operations/Fairness", imports: ["Units", "AccessPolicy", "Threads", "ClusterAPI"],
@@ -207,11 +207,21 @@ let modules: [Module] = [
         imports: ["Units", "Protocol", "Raft", "Registry", "Threads", "Storage", "Transport", "ClusterAPI"],
         products: [nioCore, logging, deque], testProducts: [nioPosix]),
     Module(
+        path: "Cluster/Replication",
+        imports: ["JSON", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates", "ClusterAPI"],
+        products: [logging], testImports: ["Authentication", "MeshPolicy"]),
+    Module(
+        path: "Cluster/AgentLink",
+        imports: [
+            "Units", "Protocol", "Raft", "Registry", "Diagnosis", "Storage", "Certificates", "Transport", "ClusterAPI",
+            "RaftRecovery", "Views", "NodeParts",
+        ], products: [nioCore, logging], testProducts: [nioPosix]),
+    Module(
         path: "Cluster/Federation",
         imports: [
             "JSON", "Units", "Protocol", "Registry", "Cryptography", "Certificates", "Transport", "ClusterAPI", "Audit",
-            "NodeParts",
-        ], products: [logging]),
+            "NodeParts", "Threads", "Views", "AgentLink", "Replication",
+        ], products: [logging, protobuf]),
     Module(
         path: "Cluster/Server",
         imports: [
@@ -219,12 +229,6 @@ let modules: [Module] = [
             "Cryptography", "Storage", "Certificates", "Transport", "ClusterAPI", "Audit", "Admission", "Journal",
             "Authentication", "RaftRecovery", "KeyRotation", "Views", "Leases", "NodeParts", "MeshPolicy", "Fairness",
         ], products: [nioCore, nioPosix, logging, protobuf]),
-    Module(
-        path: "Cluster/AgentLink",
-        imports: [
-            "Units", "Protocol", "Raft", "Registry", "Diagnosis", "Storage", "Certificates", "Transport", "ClusterAPI",
-            "RaftRecovery", "Views", "NodeParts",
-        ], products: [nioCore, logging], testProducts: [nioPosix]),
     Module(
         path: "Program/LocalAgent",
         imports: [
@@ -466,7 +470,7 @@ let modules: [Module] = [
             "Units", "APIModel", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "FaultDisk",
             "Transport", "ClusterAPI", "Authentication", "Views", "NodeParts", "Server", "AgentLink", "LocalAgent",
             "HTTPAPI", "ACLRoutes",
-            "Linearizability", "RaftInvariants", "Leases", "Certificates", "Admission", "RaftRecovery",
+            "Linearizability", "RaftInvariants", "Leases", "Certificates", "Admission", "RaftRecovery", "Replication",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
     Module(

@@ -22,8 +22,16 @@ public struct ExpiredTokens: Sendable {
     public mutating func removal(from registry: Registry, at now: UInt64, most: Int = 1024) -> LogCommand? {
         self.lives.update(from: registry, at: now)
         let methods: Set<UInt64> = Set(registry.documents(AuthMethod.kind).value.map(\.createIndex))
-        var tokens: [(name: String, modifyIndex: UInt64)] = self.lives.byEnd.prefix(most)
-            .prefix { $0.key.number <= now }.map { ($0.key.name, $0.value.modifyIndex) }
+        var tokens: [(name: String, modifyIndex: UInt64)] = []
+        let isSecondary: Bool = registry.primaryDatacenter != nil
+        for (place, life) in self.lives.byEnd {
+            if place.number > now || tokens.count == most { break }
+            // The primary removes the global tokens.
+            if isSecondary, registry.document(AccessToken.kind, namedExactly: place.name).value?.isShared == true {
+                continue
+            }
+            tokens.append((place.name, life.modifyIndex))
+        }
         if tokens.isEmpty { tokens = self.takeOrphans(in: registry, methods, most) }
         if !tokens.isEmpty { return DocumentStore.deletion(of: AccessToken.kind, tokens) }
         return self.rules(in: registry, methods, most)
@@ -34,7 +42,8 @@ public struct ExpiredTokens: Sendable {
         in registry: Registry, _ methods: Set<UInt64>, _ most: Int
     ) -> [(name: String, modifyIndex: UInt64)] {
         func isOrphan(_ document: Document) -> Bool {
-            TokenLives.Life(document).method.map { !methods.contains($0) } ?? false
+            TokenLives.Life(document).method.map { !methods.contains($0) } == true
+                && (registry.primaryDatacenter == nil || !document.isShared)
         }
         guard !methods.isSuperset(of: self.lives.all.keys) else {
             self.orphans = []

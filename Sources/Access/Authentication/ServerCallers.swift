@@ -58,7 +58,7 @@ public final class ServerCallers: CallerDirectory {
     public let uses: AccessUses?
     /// The secret of the token that the leader creates first; "" if the configuration has none.
     private let firstSecret: Secret
-    /// Waits for a token that Consul has, and that a migration has not copied yet. Returns false if too many wait already.
+    /// Waits for a token that Consul or the primary datacenter has, and that is not copied yet. Returns false if too many wait already.
     private let awaitCopy: @Sendable (_ secret: String) async -> Bool
     private let now: @Sendable () -> Instant
     /// Nanoseconds since 1970.
@@ -210,7 +210,10 @@ public final class ServerCallers: CallerDirectory {
         let rights = registry.accessRights(
             of: stored, in: self.cluster.identity.datacenter, defaultPolicy: self.settings.defaultPolicy,
             rules: { self.rules(of: $0) })
-        let caller = Caller(stored, rights: rights)
+        let farRights: [String: AccessRights] = registry.accessRights(
+            of: stored, outside: self.cluster.identity.datacenter, defaultPolicy: self.settings.defaultPolicy,
+            rules: { self.rules(of: $0) })
+        let caller = Caller(stored, rights: rights, farRights: farRights)
         let entry = Entry(caller, stored, in: registry)
         self.state.withLock { $0.callers[mark] = entry }
         return caller

@@ -28,6 +28,8 @@ final class Contact: Sendable {
     let access: AccessMode
     /// The address that the views follow, and their greatest age at a time.
     let source: Mutex<(address: String?, age: (value: Nanoseconds, at: Instant)?)> = Mutex((nil, nil))
+    /// The last failure of a request for views. Until `shown` it is reported even if all rows are fresh.
+    let viewFailure: Mutex<(text: String, shown: Instant)?> = Mutex(nil)
     let requests = RequestTracker(client: .random(in: 1 ... .max))
     private let ports: any FederationPorts
     private let record: Record
@@ -120,6 +122,7 @@ final class Contact: Sendable {
             answer = try await self.pool.connection(to: address)
                 .call(PeerRequest(.probe, probe), timeout: .nanoseconds(Reachability.timeout.rawValue))
         } catch {
+            if case .refused(_, _, .removed) = error { self.note(address) { $0.wasRefusedAsUnknown = true } }
             if case .timedOut(sent: true) = error {
                 // This ends the requests that wait there. They must not choose the address again.
                 self.note(address) { $0.failed(address, error.text(at: address), now: SystemClock.now()) }

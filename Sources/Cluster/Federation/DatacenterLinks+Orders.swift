@@ -4,6 +4,7 @@ import JSON
 import Logging
 import Protocol
 import Registry
+import Replication
 import Transport
 import Units
 
@@ -25,7 +26,9 @@ extension DatacenterLinks {
     }
 
     /// The primary stores the link first. If this side then fails, the same token finishes the join.
-    public func join(_ text: Secret, addresses: [String], _ store: DocumentStore) async throws(ClusterError) {
+    public func join(_ text: Secret, addresses: [String], replaces: Bool, _ store: DocumentStore)
+        async throws(ClusterError)
+    {
         let token = try LinkToken(text: text.exposed)
         var primary: Link = token.primary
         primary.id = token.id
@@ -39,8 +42,11 @@ extension DatacenterLinks {
         }
         try await self.demandFree(primary.name)
         var request = JoinRequest(secret: token.secret, own: try self.own(at: addresses), isTrial: true)
+        (request.hasAccessControl, request.own.promotion) = (self.access != .off, nil)
         let address: String = try await self.find(primary)
         let _: JoinResponse = try await self.visit(primary, at: address, PeerRequest(.join, request))
+        var store: DocumentStore = store
+        store.alongside = try await self.firstPosition(of: primary.name, replaces: replaces)?.commands() ?? []
         try await store.prepareServers(for: Registry.linksLevel)
         request.isTrial = false
         do throws(ClusterError) {
@@ -54,14 +60,17 @@ extension DatacenterLinks {
             throw .outcomeUnknown("the join may be half done (\(error)): repeat it with the same token")
         }
         self.logger.notice("this datacenter has joined a primary", metadata: ["remote": "\(primary.name)"])
+        await self.awaitCopy()
     }
 
     public func leave(isForced: Bool, _ store: DocumentStore) async throws(ClusterError) {
-        guard let primary = try await self.read().primary else {
+        let before: Membership = try await self.read()
+        guard let primary = before.primary else {
             throw .refused(.conflict, "this datacenter is no secondary: a primary uses serai datacenter remove")
         }
         do throws(ClusterError) {
-            let _: NoContent = try await self.visit(primary, at: self.find(primary), PeerRequest(.leave, NoContent()))
+            let told: Link = before.successor ?? primary
+            let _: NoContent = try await self.visit(told, at: self.find(told), PeerRequest(.leave, NoContent()))
         } catch {
             let advice: String = "run serai datacenter remove \(self.name) there"
             guard isForced else {
@@ -69,7 +78,14 @@ extension DatacenterLinks {
             }
             self.logger.warning("the primary was not told: \(advice)", metadata: ["reason": "\(error)"])
         }
-        try await self.change(store) { if $0.primary?.id == primary.id { $0 = Membership(cluster: $0.cluster) } }
+        var store: DocumentStore = store
+        store.alongside = CopyPosition.ending
+        try await self.change(store) { membership throws(ClusterError) in
+            guard membership.primary?.id == primary.id else {
+                throw .refused(.conflict, "the primary has changed meanwhile")
+            }
+            membership = Membership(cluster: membership.cluster)
+        }
     }
 
     public func remove(_ name: String, _ store: DocumentStore) async throws(ClusterError) {

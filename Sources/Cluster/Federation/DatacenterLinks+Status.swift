@@ -14,7 +14,7 @@ extension DatacenterLinks: DatacenterAPI {
 
     public var statuses: [DatacenterStatus] {
         var own = DatacenterStatus(self.name, .local, isPrimary: self.known?.membership.primary == nil)
-        own.servers = self.ports.ownServers
+        (own.servers, own.copy) = (self.ports.ownServers, self.copyStatus)
         return [own] + self.farStatuses
     }
 
@@ -36,6 +36,7 @@ extension DatacenterLinks: DatacenterAPI {
             if let there = reach.best.flatMap({ AccessMode(rawValue: $0.access) }), there != self.access {
                 status.warnings = ["\(link.name) has \(there.words), but \(self.name) has \(self.access.words)"]
             }
+            contact.reportViews(in: &status)
             return status
         }
     }

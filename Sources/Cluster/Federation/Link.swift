@@ -17,6 +17,8 @@ public struct Link: Codable, Sendable, Equatable {
     public var servers: [DatacenterStatus.Server] = []
     public var isPrimary: Bool = false
     public var isSuspended: Bool = false
+    /// Set while it says that a promotion has made it the primary: the number of that promotion.
+    public var promotion: UInt32?
 
     static let addressesMax: Int = 16
 
@@ -42,7 +44,7 @@ public struct Link: Codable, Sendable, Equatable {
     /// Takes what the datacenter says of itself. A server that lags behind can't bring back a replaced key.
     public mutating func learn(from said: Link) {
         guard said.cluster == self.cluster, said.keyStep >= self.keyStep, said.isWellFormed else { return }
-        (self.pins, self.keyStep) = (said.pins, said.keyStep)
+        (self.pins, self.keyStep, self.promotion) = (said.pins, said.keyStep, said.promotion)
         if !said.servers.isEmpty { self.servers = said.stored.servers }
     }
 
@@ -77,7 +79,10 @@ enum LinkJSON {
     static func bytes(_ value: some Encodable) -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        return (try? encoder.encode(value)).map { [UInt8]($0) } ?? []
+        let data: Data? = try? encoder.encode(value)
+        // Only a number that is not finite can't be encoded, and none of these types has one.
+        invariant(data != nil, "a \(type(of: value)) can't be encoded")
+        return [UInt8](data ?? Data())
     }
 
     static func value<Value: Decodable>(_ bytes: some Collection<UInt8>) -> Value? {

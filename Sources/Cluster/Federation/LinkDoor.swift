@@ -105,7 +105,9 @@ public struct LinkDoor: LinkHandler {
         guard join.hasAccessControl == (self.links.access != .off) else {
             let (with, without): (String, String) =
                 self.links.access == .off ? (join.own.name, self.links.name) : (self.links.name, join.own.name)
-            throw .refused(.conflict, "\(with) has access control, and linked datacenters share tokens: set acl.enabled in \(without)")
+            throw .refused(
+                .conflict,
+                "\(with) has access control, and linked datacenters share tokens: set acl.enabled in \(without)")
         }
         if join.isTrial {
             _ = try await self.links.find(join.own)

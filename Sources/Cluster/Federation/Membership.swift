@@ -27,6 +27,10 @@ public struct Membership: Codable, Sendable, Equatable {
     /// The ids of the last links that have ended. Only these remove a member at a secondary, and they never return there. So a
     /// primary that has gone back in time changes nothing.
     private var removed: [String] = []
+    /// The number of the promotion that has made the present primary. Nil for the first primary.
+    private var promotion: UInt32?
+    /// True from the change to another primary until its first roster.
+    private var awaitsRoster: Bool?
 
     public static let linksMax: Int = 31
     private static let removedMax: Int = 256
@@ -55,7 +59,11 @@ public struct Membership: Codable, Sendable, Equatable {
 
     // MARK: - At the primary
 
-    private func demandPrimary() throws(ClusterError) {
+    /// - Parameter removed: a primary may remove a datacenter that has promoted itself.
+    private func demandPrimary(removing removed: String? = nil) throws(ClusterError) {
+        if let successor, successor.name != removed {
+            throw .refused(.conflict, "\(successor.name) was promoted to be the primary: do this there")
+        }
         guard let primary else { return }
         throw .refused(
             .conflict,
@@ -78,6 +86,7 @@ public struct Membership: Codable, Sendable, Equatable {
         else {
             throw .refused(.denied, "the token is unknown, replaced or removed: \(Link.repair)")
         }
+        try self.demandPrimary()
         guard now < invitation.expiry else { throw .refused(.denied, "the token has expired: \(Link.repair)") }
         guard newcomer.isWellFormed, newcomer.admits(peer) else { throw .refused(.invalid, "the request is malformed") }
         if let known = self[newcomer.name] {
@@ -99,7 +108,7 @@ public struct Membership: Codable, Sendable, Equatable {
     }
 
     public mutating func remove(_ name: String) throws(ClusterError) {
-        try self.demandPrimary()
+        try self.demandPrimary(removing: name)
         guard self[name] != nil || self.invitations.contains(where: { $0.name == name }) else { throw Self.unknown }
         self.invitations.removeAll { $0.name == name }
         self.end(self.links.filter { $0.name == name }.map(\.id))
@@ -107,8 +116,9 @@ public struct Membership: Codable, Sendable, Equatable {
 
     /// A secondary leaves. A token that it has not used yet stays valid.
     mutating func release(_ peer: LinkPeer) throws(ClusterError) {
-        guard let link = self.links.first(where: { $0.cluster == peer.cluster }), self.primary == nil else { return }
+        guard let link = self.links.first(where: { $0.cluster == peer.cluster }) else { return }
         if let refusal = link.refusal(of: peer) { throw .refused(.denied, refusal) }
+        try self.demandPrimary()
         self.invitations.removeAll { $0.id == link.id }
         self.end([link.id])
     }
@@ -127,11 +137,18 @@ public struct Membership: Codable, Sendable, Equatable {
         }
         self = Membership(cluster: self.cluster)
         self.add(primary, isPrimary: true)
+        self.promotion = primary.promotion
     }
 
     /// - Parameter own: the name of this datacenter.
     public mutating func follow(_ roster: Roster, as own: String) {
         guard let primary else { return }
+        if exchange(&self.awaitsRoster, with: nil) == true {
+            // The new primary could not remove a member that it knows under another id, or not at all.
+            self.links.removeAll { link in
+                !link.isPrimary && !roster.members.contains { $0.id == link.id && $0.cluster == link.cluster }
+            }
+        }
         // An id that was never seen here counts, too. An older roster may still have that member.
         let ended: [String] = roster.removed.suffix(Self.removedMax).filter { id in
             id != primary.id && id.utf8.count <= 128
@@ -147,6 +164,45 @@ public struct Membership: Codable, Sendable, Equatable {
         }
     }
 
+    // MARK: - Another primary
+
+    /// The promotion that this datacenter tells the others.
+    public var ownPromotion: UInt32? { self.primary == nil ? self.promotion : nil }
+
+    /// The datacenter that was promoted after the present primary. Of two at the same time, all members choose the same one.
+    public var successor: Link? {
+        func rank(_ link: Link) -> (UInt32, String) { (link.promotion ?? 0, link.cluster) }
+        let present: (UInt32, String) = (
+            max(self.promotion ?? 0, self.primary?.promotion ?? 0), self.primary?.cluster ?? self.cluster
+        )
+        return self.links.filter { $0.promotion != nil && !$0.isSuspended && rank($0) > present }
+            .max { rank($0) < rank($1) }
+    }
+
+    /// Makes this datacenter the primary. The old one stays a member, so that it can return as a secondary.
+    public mutating func promote() throws(ClusterError) {
+        guard self.primary != nil || self.successor != nil else {
+            throw .refused(.conflict, "this datacenter is the primary")
+        }
+        self.promotion = min((self.links.compactMap(\.promotion) + [self.promotion ?? 0]).max() ?? 0, .max - 1) + 1
+        self.awaitsRoster = nil
+        for place in self.links.indices where self.links[place].isPrimary {
+            // So far the link has had the id by which the others know this datacenter.
+            (self.links[place].isPrimary, self.links[place].id) = (
+                false, LinkToken.id(of: self.links[place].id + self.cluster)
+            )
+        }
+    }
+
+    /// Makes this member the primary, if it is the present one or its successor.
+    public mutating func accept(_ name: String) throws(ClusterError) {
+        guard (self.successor ?? self.primary)?.name == name else {
+            throw .refused(.conflict, "the primary has changed meanwhile: look at the difference again")
+        }
+        (self.promotion, self.awaitsRoster, self.invitations) = (self[name]?.promotion, true, [])
+        for place in self.links.indices { self.links[place].isPrimary = self.links[place].name == name }
+    }
+
     // MARK: - At both
 
     public mutating func learn(_ said: Link, of id: String) {
@@ -156,6 +212,7 @@ public struct Membership: Codable, Sendable, Equatable {
     /// Adds the links that only a restored backup has, unless they belong to another federation than the present ones.
     public mutating func suspend(_ backup: Membership) {
         guard self.links.isEmpty || backup.primary?.cluster == self.primary?.cluster else { return }
+        if self.links.isEmpty, backup.promotion ?? 0 > self.promotion ?? 0 { self.promotion = backup.promotion }
         for link in backup.links { self.add(link, isPrimary: link.isPrimary, isSuspended: true) }
         if self.primary != nil { self.invitations = [] }
     }

@@ -23,6 +23,8 @@ struct Reachability: Sendable {
     private var endpoints: [String: Endpoint] = [:]
     private var graceEnd: Instant
     private(set) var lastContact: Instant?
+    /// A server has said that it has no link to this cluster, and none has responded since.
+    var wasRefusedAsUnknown: Bool = false
 
     /// The other side of a new link may need a moment to store it.
     init(now: Instant) { self.graceEnd = now + .seconds(5) }
@@ -37,7 +39,7 @@ struct Reachability: Sendable {
         let time: Nanoseconds = now.since(asked)
         let earlier: [Nanoseconds] = before.roundTrips.count == 1 ? [time] : before.roundTrips.suffix(8)
         self.endpoints[address] = Endpoint(response: response, roundTrips: earlier + [time])
-        self.lastContact = now
+        (self.lastContact, self.wasRefusedAsUnknown) = (now, false)
     }
 
     mutating func failed(_ address: String, _ reason: String, now: Instant) {
@@ -73,6 +75,8 @@ struct Reachability: Sendable {
     func rosterVersion(at address: String) -> UInt64 {
         self.endpoints[address]?.response.flatMap { $0.roster == nil ? nil : $0.rosterVersion } ?? 0
     }
+
+    func isDisowned(at now: Instant) -> Bool { self.wasRefusedAsUnknown && self.best == nil && now >= self.graceEnd }
 
     func state(at now: Instant) -> DatacenterStatus.State {
         if let best { return best.hasLeader ? .active : .leaderless }

@@ -57,8 +57,9 @@ public struct Resealing {
             }
             await Task.yield()
             if bytes == 0 { continue }
-            let result = try await cluster.propose(command, identity: "rotate-key", timeout: .seconds(10))
             found += command.batch.commands.count
+            if registry.primaryDatacenter != nil { command = DocumentStore.sharing(command.batch.commands) }
+            let result = try await cluster.propose(command, identity: "rotate-key", timeout: .seconds(10))
             written += result.batch.results.count { $0.ok }
         }
         return (found, written)
@@ -76,7 +77,13 @@ public struct Resealing {
             guard let token = AccessToken(document),
                 let secret = self.outdated({ try $0.open(token.sealedSecret, accessor: token.id) })
             else { return nil }
-            return try? token.sealed(secret, self.present).document
+            // A token from another datacenter may have fields that this version does not know.
+            guard let sealed = try? token.sealed(secret, self.present),
+                var fields = (try? JSONValue.parse(document.body))?.fields
+            else { return nil }
+            fields["sealedSecret"] = .string(sealed.sealedSecret)
+            return Document(
+                kind: document.kind, name: document.name, alias: sealed.alias, body: JSONValue(fields).encoded())
         case AuthMethod.kind:
             guard let method = AuthMethod(document) else { return nil }
             return try? self.outdated(method.opened)?.sealed(self.present).document

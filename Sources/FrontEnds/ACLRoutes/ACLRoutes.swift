@@ -60,12 +60,24 @@ public struct ACLRoutes {
             Route(
                 .post, "/v1/acl/templated-policy/preview/*", AccessTemplateHandlers.preview, of: .acl,
                 needs: .single(.read, .acl), audit: .read),
-            Route(.put, "/v1/acl/policy", AccessPolicyHandlers.create, of: .acl, needs: .single(.write, .acl)),
-            Route(.put, "/v1/acl/policy/*", AccessPolicyHandlers.update, of: .acl, needs: .single(.write, .acl)),
-            Route(.delete, "/v1/acl/policy/*", AccessPolicyHandlers.delete, of: .acl, needs: .single(.write, .acl)),
-            Route(.put, "/v1/acl/role", AccessRoleHandlers.create, of: .acl, needs: .single(.write, .acl)),
-            Route(.put, "/v1/acl/role/*", AccessRoleHandlers.update, of: .acl, needs: .single(.write, .acl)),
-            Route(.delete, "/v1/acl/role/*", AccessRoleHandlers.delete, of: .acl, needs: .single(.write, .acl)),
+            Route(
+                .put, "/v1/acl/policy", AccessPolicyHandlers.create, of: .acl, needs: .single(.write, .acl),
+                traits: .sharedWrite),
+            Route(
+                .put, "/v1/acl/policy/*", AccessPolicyHandlers.update, of: .acl, needs: .single(.write, .acl),
+                traits: .sharedWrite),
+            Route(
+                .delete, "/v1/acl/policy/*", AccessPolicyHandlers.delete, of: .acl, needs: .single(.write, .acl),
+                traits: .sharedWrite),
+            Route(
+                .put, "/v1/acl/role", AccessRoleHandlers.create, of: .acl, needs: .single(.write, .acl),
+                traits: .sharedWrite),
+            Route(
+                .put, "/v1/acl/role/*", AccessRoleHandlers.update, of: .acl, needs: .single(.write, .acl),
+                traits: .sharedWrite),
+            Route(
+                .delete, "/v1/acl/role/*", AccessRoleHandlers.delete, of: .acl, needs: .single(.write, .acl),
+                traits: .sharedWrite),
         ]
     }
 

@@ -46,23 +46,30 @@ enum AccessHandlers {
 
     // MARK: - Replication
 
-    /// There is one datacenter, which replicates from nowhere.
+    /// The route needs no token, so it does not name the cause of a failure.
     static func replication(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        .json(request) { writer in
+        let primary: String? = api.cluster.primaryDatacenter
+        let copy: CopyStatus? = primary == nil ? nil : api.datacenters?.copyStatus
+        let failure: String? = copy.flatMap {
+            $0.state == .current ? nil : "the copy is \($0.state): serai datacenter list shows why"
+        }
+        func time(millisecondsAgo age: UInt64?) -> String {
+            age.map { RFC3339.format(second: (Int(SystemClock.wallTime() / 1_000_000) - Int($0)) / 1000) }
+                ?? "0001-01-01T00:00:00Z"
+        }
+        return .json(request) { writer in
             writer.object { writer in
-                for name in ["Enabled", "Running"] {
-                    writer.key(text: name)
-                    writer.bool(false)
-                }
-                writer.field("SourceDatacenter", "")
-                writer.field("ReplicationType", "")
+                writer.field("Enabled", copy != nil)
+                writer.field("Running", copy != nil && copy?.state != .held)
+                writer.field("SourceDatacenter", primary ?? "")
+                writer.field("ReplicationType", copy == nil ? "" : "tokens")
                 for name in ["ReplicatedIndex", "ReplicatedRoleIndex", "ReplicatedTokenIndex"] {
                     writer.key(text: name)
-                    writer.number(0)
+                    writer.number(copy?.index ?? 0)
                 }
-                writer.field("LastSuccess", "0001-01-01T00:00:00Z")
-                writer.field("LastError", "0001-01-01T00:00:00Z")
-                writer.field("LastErrorMessage", "")
+                writer.field("LastSuccess", time(millisecondsAgo: copy?.ageMs))
+                writer.field("LastError", time(millisecondsAgo: failure == nil ? nil : 0))
+                writer.field("LastErrorMessage", failure ?? "")
             }
         }
     }

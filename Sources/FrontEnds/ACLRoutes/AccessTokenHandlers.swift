@@ -82,6 +82,10 @@ enum AccessTokenHandlers {
 
     static func create(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let draft = try AccessTokenDraft(request)
+        if !draft.token.isLocal {
+            try self.refuseLocalTwin(of: draft, api)
+            if let response = try await api.answerAtPrimary(request) { return response }
+        }
         let secrets = try api.server.tokenSecrets
         let accessor = draft.token.id.isEmpty ? IDs.new(api, request) : draft.token.id.lowercased()
         let registry = try await api.view(.default).registry
@@ -101,6 +105,7 @@ enum AccessTokenHandlers {
     /// Replaces a token, or copies it if the path ends with `/clone`.
     static func update(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let path = request.restText
+        if let response = try await self.answerAtPrimary(api, request) { return response }
         if path.hasSuffix("/clone") { return try await self.clone(String(path.dropLast(6)), api, request) }
         if path.isEmpty { throw APIError(400, "Missing token AccessorID") }
         let draft = try AccessTokenDraft(request)
@@ -183,7 +188,31 @@ enum AccessTokenHandlers {
             throw APIError(500, "Deletion of the request's authorization token is not permitted")
         }
         try self.refuseSecret(request.restText, in: try await api.view(.default).registry, api)
+        if let response = try await self.answerAtPrimary(api, request) { return response }
         return try await api.delete(AccessToken.kind, accessor, request)
+    }
+
+    /// For a request about the token in the path, unless that is a local one. The primary may have a token that is unknown here.
+    private static func answerAtPrimary(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse? {
+        let (id, secrets): (String, TokenSecrets) = (
+            String(request.restText.prefix { $0 != "/" }), try api.server.tokenSecrets
+        )
+        return try await api.answerAtPrimary(request) { registry in
+            (registry.accessToken(id).value
+                ?? registry.accessToken(withSecretHash: secrets.hash(id, in: registry)).value)?.isLocal != true
+        }
+    }
+
+    /// The primary does not know the local tokens here, and its copy would replace one with the same id or secret.
+    private static func refuseLocalTwin(of draft: AccessTokenDraft, _ api: HTTPAPI) throws(APIError) {
+        guard let registry = try api.server.currentView?.registry, registry.primaryDatacenter != nil else { return }
+        let hash: String = try api.server.tokenSecrets.hash(draft.secret, in: registry)
+        if registry.accessToken(draft.token.id).value?.isLocal == true {
+            throw APIError(500, "Invalid Token: AccessorID is already in use")
+        }
+        if registry.accessToken(withSecretHash: hash).value?.isLocal == true {
+            throw APIError(500, "Invalid Token: SecretID is already in use")
+        }
     }
 
     /// Throws if `id` is a token's secret instead of its public name. Only for callers with `acl:write`: others must not

@@ -51,7 +51,7 @@ struct AgentHandlers {
         let identity = api.cluster.identity
         writer.object { writer in
             writer.field("Datacenter", identity.datacenter)
-            writer.field("PrimaryDatacenter", identity.datacenter)
+            writer.field("PrimaryDatacenter", api.cluster.primaryDatacenter ?? identity.datacenter)
             writer.field("NodeName", identity.nodeName)
             writer.field("NodeID", identity.nodeUUID)
             writer.field("Revision", description.revision)
@@ -74,7 +74,7 @@ struct AgentHandlers {
         ]
         writer.object { writer in
             writer.field("Datacenter", identity.datacenter)
-            writer.field("PrimaryDatacenter", identity.datacenter)
+            writer.field("PrimaryDatacenter", api.cluster.primaryDatacenter ?? identity.datacenter)
             writer.field("NodeName", identity.nodeName)
             writer.field("NodeID", identity.nodeUUID)
             writer.field("AdvertiseAddrLAN", identity.advertiseAddress)

@@ -18,16 +18,23 @@ enum ConfigHandlers {
         } catch {
             throw APIError(error)
         }
-        let index = try self.index(request)
+        let given: UInt64? = try self.index(request)
         // A conflict tells about other entries.
         try request.require(entry.kind.needToWrite(entry.name))
         if entry.runsCode { try request.require(.write(.mesh)) }
+        if let response = try await self.answerAtPrimary(entry.kind, entry.name, given, api, request) {
+            return response
+        }
         do throws(ConfigEntryError) { try entry.validate() } catch { throw APIError(error) }
         // The entry's chain shows the entries of these services, and its proxies get their instances.
         for service in entry.chainedServices.sorted() { try request.require(.read(.service, service)) }
         try TokenProviderKeys.check(entry)
         let stored = try GatewayCertificates.sealed(entry, api).document
         let registry = try await api.view(.default).registry
+        let index: UInt64? = given.map {
+            request.index(
+                atPrimary: $0, stored: registry.configEntry(entry.kind, entry.name).value?.modifyIndex, in: registry)
+        }
         // The caller has seen an older entry. So it must read again, whatever its entry would conflict with.
         if let index, index != (registry.configEntry(entry.kind, entry.name).value?.modifyIndex ?? 0) {
             return .bool(request, false)
@@ -115,9 +122,13 @@ enum ConfigHandlers {
         let (text, name) = self.path(of: request)
         guard let name, !name.isEmpty else { throw APIError(404, "Must provide both a kind and name to delete") }
         let kind = try self.kind(text, status: 400)
-        let index = try self.index(request)
+        let given: UInt64? = try self.index(request)
         try request.require(kind.needToWrite(name))
+        if let response = try await self.answerAtPrimary(kind, name, given, api, request) { return response }
         let registry = try await api.view(.default).registry
+        let index: UInt64? = given.map {
+            request.index(atPrimary: $0, stored: registry.configEntry(kind, name).value?.modifyIndex, in: registry)
+        }
         if let index, index != registry.configEntry(kind, name).value?.modifyIndex { return .bool(request, false) }
         if let conflict = registry.conflict(deleting: kind, name) { throw APIError(500, conflict) }
         let isDeleted = try await api.write(request, needs: nil) { documents throws(ClusterError) in
@@ -125,6 +136,17 @@ enum ConfigHandlers {
         }
         if index == nil { return .json(request) { $0.object { _ in } } }
         return .bool(request, isDeleted)
+    }
+
+    /// A compare-and-set that fails in the copy stays here, and fails again.
+    private static func answerAtPrimary(
+        _ kind: ConfigEntry.Kind, _ name: String, _ index: UInt64?, _ api: HTTPAPI, _ request: APIRequest
+    ) async throws(APIError) -> APIResponse? {
+        try await api.answerAtPrimary(request) { registry in
+            Registry.sharedKinds.contains(kind.rawValue)
+                && (index == nil || registry.primaryDatacenter == nil
+                    || index == registry.configEntry(kind, name).value?.modifyIndex ?? 0)
+        }
     }
 
     // MARK: - The request

@@ -37,7 +37,9 @@ public struct MeshRoutes {
             Route(
                 .get, "/v1/connect/intentions", IntentionHandlers.list, of: .intention, needs: .byContent,
                 lists: .all(.intention), view: { _ in .intentions }),
-            Route(.post, "/v1/connect/intentions", IntentionHandlers.create, of: .intention, needs: .byContent),
+            Route(
+                .post, "/v1/connect/intentions", IntentionHandlers.create, of: .intention, needs: .byContent,
+                traits: .sharedWrite),
             Route(
                 .get, "/v1/connect/intentions/match", IntentionHandlers.match, of: .intention, needs: .byContent,
                 view: { _ in .intentions }),
@@ -45,13 +47,19 @@ public struct MeshRoutes {
             Route(
                 .get, "/v1/connect/intentions/exact", IntentionHandlers.exact, of: .intention, needs: .byContent,
                 view: { _ in .intentions }),
-            Route(.put, "/v1/connect/intentions/exact", IntentionHandlers.putExact, of: .intention, needs: .byContent),
+            Route(
+                .put, "/v1/connect/intentions/exact", IntentionHandlers.putExact, of: .intention, needs: .byContent,
+                traits: .sharedWrite),
             Route(
                 .delete, "/v1/connect/intentions/exact", IntentionHandlers.deleteExact, of: .intention,
-                needs: .byContent),
+                needs: .byContent, traits: .sharedWrite),
             Route(.get, "/v1/connect/intentions/*", IntentionHandlers.byID, of: .intention, needs: .byContent),
-            Route(.put, "/v1/connect/intentions/*", IntentionHandlers.update, of: .intention, needs: .byContent),
-            Route(.delete, "/v1/connect/intentions/*", IntentionHandlers.delete, of: .intention, needs: .byContent),
+            Route(
+                .put, "/v1/connect/intentions/*", IntentionHandlers.update, of: .intention, needs: .byContent,
+                traits: .sharedWrite),
+            Route(
+                .delete, "/v1/connect/intentions/*", IntentionHandlers.delete, of: .intention, needs: .byContent,
+                traits: .sharedWrite),
             Route(
                 .get, "/v1/discovery-chain/*", self.chains.chain, of: .service, needs: .named(.read, .service),
                 traits: .acceptsCached, view: { _ in .meshPolicy }),
@@ -68,12 +76,13 @@ public struct MeshRoutes {
                 needs: .named(.read, .service), audit: .internalCall),
             Route(.get, "/v1/connect/ca/roots", self.authority.roots, of: .status, needs: .free),
             Route(.get, "/v1/connect/ca/status", self.authority.status, of: .status, needs: .byContent),
+            // A secondary does not know the provider. If its answer were written back, that would replace the root.
             Route(
                 .get, "/v1/connect/ca/configuration", self.authority.configuration, of: .operator,
-                needs: .single(.read, .operator)),
+                needs: .single(.read, .operator), traits: .sharedWrite),
             Route(
                 .put, "/v1/connect/ca/configuration", self.authority.configure, of: .operator,
-                needs: .single(.write, .operator)),
+                needs: .single(.write, .operator), traits: .sharedWrite),
             Route(
                 .get, NodePath.meshRoots, self.authority.rootsForAgents, of: .status, needs: .free,
                 audit: .internalCall),

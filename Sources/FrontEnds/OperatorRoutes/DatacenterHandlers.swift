@@ -2,6 +2,7 @@ import AccessPolicy
 import ClusterAPI
 import HTTPAPI
 import JSON
+import Registry
 import Units
 
 /// The links to other datacenters. The tokens of clients travel over a link, so making one needs `acl:write`, too.
@@ -16,6 +17,12 @@ enum DatacenterHandlers {
             ),
             Route(
                 .put, "/v1/operator/datacenter/leave", Self.leave, of: .operator, needs: write, traits: .asksProvider),
+            Route(
+                .put, "/v1/operator/datacenter/accept", Self.accept, of: .operator, needs: .byContent,
+                traits: .asksProvider),
+            Route(
+                .put, "/v1/operator/datacenter/promote", Self.promote, of: .operator, needs: .byContent,
+                traits: .asksProvider),
             Route(.put, "/v1/operator/datacenter/link/*", Self.resume, of: .operator, needs: .byContent),
             Route(.delete, "/v1/operator/datacenter/link/*", Self.remove, of: .operator, needs: write),
         ]
@@ -66,13 +73,36 @@ enum DatacenterHandlers {
     private static func join(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         try self.requireRightsToLink(request)
         _ = try self.links(api)
-        let (token, addresses): (Secret, [String]) = try request.decode { json throws(JSONError) in
+        let (token, addresses, replaces): (Secret, [String], Bool) = try request.decode { json throws(JSONError) in
             let fields = try JSONFields(json, type: "DatacenterJoin")
-            try fields.refuseOthers(than: ["Token", "Addresses"])
-            return (Secret(try fields.string("Token")), try fields.strings("Addresses"))
+            try fields.refuseOthers(than: ["Token", "Addresses", "Replace"])
+            return (Secret(try fields.string("Token")), try fields.strings("Addresses"), try fields.bool("Replace"))
         }
         return try await self.change(api, request) { links, store throws(ClusterError) in
-            try await links.join(token, addresses: addresses, store)
+            try await links.join(token, addresses: addresses, replaces: replaces, store)
+        }
+    }
+
+    /// Without the `Point` of a preview, it changes nothing and returns one.
+    private static func accept(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        try self.requireRightsToLink(request)
+        let links: any DatacenterAPI = try self.links(api)
+        guard request.query.has("point") else {
+            return .json(request, sorting: try await APIError.converting(await links.preview()))
+        }
+        guard let point = CopyPoint(request.query["point"]) else {
+            throw APIError(400, "point: give the Point of the preview")
+        }
+        return try await self.change(api, request) { links, store throws(ClusterError) in
+            try await links.accept(point, store)
+        }
+    }
+
+    private static func promote(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        try self.requireRightsToLink(request)
+        let isForced: Bool = try request.flag("force") ?? false
+        return try await self.change(api, request) { links, store throws(ClusterError) in
+            try await links.promote(isForced: isForced, store)
         }
     }
 

@@ -121,6 +121,9 @@ public struct MigrationRoutes: Sendable {
     private func start(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let wish: StartRequest = try Self.body(request)
         let registry: Registry = try await api.view(.default).registry
+        if let primary = registry.primaryDatacenter {
+            throw APIError(409, "this cluster is a secondary of \(primary): leave, migrate, and then join again")
+        }
         var record: MigrationRecord = try ServerMigration.readRecord(in: registry) ?? MigrationRecord()
         guard record.phase == .following else {
             throw APIError(

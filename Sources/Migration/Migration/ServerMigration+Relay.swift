@@ -15,6 +15,11 @@ import Units
 extension ServerMigration: Relay {
     private static var mostRequests: Int { 20_000 }
 
+    /// True also if the record can't be read.
+    public static func isUnderWay(in registry: Registry) -> Bool {
+        do { return try Self.readRecord(in: registry).map { $0.phase != .finished } ?? false } catch { return true }
+    }
+
     public func takes(_ route: Route) -> Bool { self.isActive.load(ordering: .relaxed) && RelayedRoute(route) != nil }
 
     public func answer(_ request: APIRequest, _ api: HTTPAPI) async throws(APIError) -> APIResponse? {

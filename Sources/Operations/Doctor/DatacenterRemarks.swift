@@ -36,6 +36,19 @@ extension [DatacenterStatus] {
                         + "serai datacenter remove NAME in a primary, or serai datacenter leave -force in a secondary.",
                     command: "serai datacenter list"))
         }
+        if let own = self.first, let copy = own.copy,
+            copy.state == .held || copy.state == .behind && !copy.reason.isEmpty
+        {
+            findings.append(
+                Finding(
+                    "datacenter-copy", .warning, subjects: [own.name],
+                    summary:
+                        "Changes of tokens and config entries do not arrive from the primary, revocations included: \(copy.reason.printable).",
+                    remedy: copy.state == .held
+                        ? "Accept the primary's records if they are right. If those here are, run serai datacenter promote -force."
+                        : "Repair the link to the primary. If that is lost, run serai datacenter promote -force in one secondary.",
+                    command: copy.state == .held ? "serai datacenter accept -dry-run" : "serai datacenter list"))
+        }
         return Remarks(findings: findings)
     }
 }

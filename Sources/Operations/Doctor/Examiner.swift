@@ -130,6 +130,7 @@ public final class Examiner: Sendable {
         guard let registry = self.server.currentView?.registry else { return nil }
         var facts: CatalogFacts = CatalogFacts(registry, datacenter: self.server.identity.datacenter)
         facts.authoritySeconds = self.authority?.endWithoutOperator.map { $0.rawValue - UnixSeconds.now().rawValue }
+        facts.primaryAuthorityFailure = MeshAuthorityService.troubleWithPrimary(in: registry)
         if let trouble = VaultTrouble(in: registry) {
             (facts.vaultFailure, facts.isVaultSealed) = (trouble.reason, trouble.isSealed)
             facts.vaultAwaitsNewRoot = trouble.awaitsNewRoot

@@ -23,7 +23,9 @@ public struct RestoreComparison {
     /// - Parameter now: nanoseconds since 1970.
     public init(present: Registry, backup: Registry, secrets: TokenSecrets, now: UInt64) {
         self.present = present
-        self.backup = backup
+        var restored: Registry = backup
+        present.keepCopy(in: &restored)
+        self.backup = restored
         self.secrets = secrets
         self.now = now
     }

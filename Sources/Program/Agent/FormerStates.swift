@@ -11,9 +11,16 @@ import Units
 
 /// Keeps the state from before each restore as a backup, so that a restore can be undone by another one.
 struct FormerStates: Sendable {
+    enum Occasion: String {
+        case restore
+        /// The records of a primary datacenter replace the own ones.
+        case replacement
+    }
+
+    var occasion: Occasion = .restore
     private let server: Server
     private let dataDirectory: String
-    private var folder: String { "\(self.dataDirectory)/before-restore" }
+    private var folder: String { "\(self.dataDirectory)/before-\(self.occasion.rawValue)" }
 
     private static let kept: Int = 3
     private static let ending: String = ".snap"
@@ -27,7 +34,9 @@ struct FormerStates: Sendable {
     func keepPresent() async throws(ClusterError) -> String {
         let unfinished: String = "\(self.folder)/\(Self.process)\(UInt64.random(in: .min ... .max)).tmp"
         do {
-            let history: UInt64 = try await self.server.view(.default, timeout: .seconds(10)).registry.restoreIndex
+            let history: UInt64 = try await self.server.view(.default, timeout: .seconds(10)).reading {
+                self.occasion == .restore ? $0.restoreIndex : $0.documentIndex(Registry.copyKind)
+            }
             let path: String = "\(self.folder)/\(history)\(Self.ending)"
             let bytes: UInt64 = await self.server.storedBytes(onlyLog: true)
             try await Self.call { files in
@@ -46,7 +55,10 @@ struct FormerStates: Sendable {
             // The first restore after a restart removes it otherwise.
             try? await Self.call { try $0.remove(unfinished) }
             if let error = error as? ClusterError { throw error }
-            throw .refused(.failed, "nothing was restored, because the present state can't be kept: \(error)")
+            throw .refused(
+                .failed,
+                "nothing was \(self.occasion == .restore ? "restored" : "replaced"), because the present state can't be kept: \(error)"
+            )
         }
     }
 

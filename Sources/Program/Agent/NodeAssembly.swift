@@ -31,7 +31,8 @@ struct NodeAssembly: Sendable {
         try settings.validate()
         let audit: AuditTrail? = try await AuditPart.open(node)
         let server: ServerFeatures? = role.server.map { ServerFeatures($0, node) }
-        let certificates: AgentMesh = AgentMesh(node, local, callers: callers, readTimeout: settings.readTimeout)
+        let certificates: AgentMesh = AgentMesh(
+            node, local, callers: callers, links: server?.links, readTimeout: settings.readTimeout)
         let listeners: ListenerCertificates = .init(node, mesh: certificates)
         let traffic: TrafficReporter = TrafficReporter(node)
         let proxies: AgentProxies = AgentProxies(
@@ -59,7 +60,7 @@ struct NodeAssembly: Sendable {
             succession,
             LocalPart(node, agent: local, store: store),
             server.map { PeerPort(node, $0, callers: callers, audit: audit, http: http, names: names.forAgents) },
-            server.map { DatacenterPart($0.links) },
+            server.map { DatacenterPart($0, node, mesh: certificates) },
             certificates,
             listeners,
             names,

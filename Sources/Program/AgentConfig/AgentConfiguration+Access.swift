@@ -49,7 +49,7 @@ extension ConfigurationKeys {
         .live("acl.tokens.agent_master", .text, "the same as `agent_recovery`"),
         .live(
             "acl.tokens.replication", .secret(\.accessTokens.replication),
-            "accepted; tokens are not replicated between datacenters"),
+            "accepted; linked datacenters need no replication token"),
         .live(
             "acl.tokens.config_file_service_registration", .secret(\.accessTokens.configuredServices),
             "token for services from configuration files"),

@@ -20,7 +20,7 @@ extension ConfigurationKeys {
             .init(
                 path: "acl_datacenter", newer: "primary_datacenter",
                 note:
-                    " and acl.enabled = true; the old name turns access control on; tokens of another datacenter do not work here",
+                    " and acl.enabled = true; the old name turns access control on; tokens of another datacenter do not work here without a link",
                 shape: .text),
             .init(path: "acl_default_policy", newer: "acl.default_policy", note: turnsNothingOn, shape: .text),
             .init(path: "acl_down_policy", newer: "acl.down_policy", shape: .text),

@@ -41,6 +41,8 @@ struct ApplyContext {
     var isResultLost = false
     /// Nobody reads the result, so it is only made if the state may keep it.
     var skipsLargeResult: Bool = false
+    /// The command may change what a secondary datacenter has copied.
+    var isShared: Bool = false
     var deferred: DeferredResult?
     /// How much of the limit of `CheckCopies` this entry has used.
     var copiedBytes = 0

@@ -36,25 +36,32 @@ extension Registry {
             throw .invalid("a copy can't hold a copy")
         }
         guard copy.conditions.allSatisfy({ self.holds($0) }) else { return .ok(false) }
-        let rows: Registry
+        let isShared: Bool = copy.isShared && self.featureLevel >= Self.linksLevel
+        let (rows, pages): (Registry, [Registry])
         do {
             rows = copy.rows.isEmpty ? Registry() : try Registry(encodedRows: copy.rows.array)
+            pages = isShared ? try self.pages(of: copy) : []
         } catch {
             throw .invalid(error.description)
         }
+        context.isShared = isShared
+        defer { context.isShared = false }
+        for (_, hashed) in rows.documents.rows { try self.demandOwn(hashed.row, context) }
         // An earlier command of a batch has given its tables this entry's index already.
         if copy.indexFloor > 0, context.touched.isEmpty {
             self.noteAllChanged(at: context.index - 1)
             for table in Table.allCases { context.touch(table, ByteKey([]), isPrefix: true) }
             context.everythingTouched = true
             context.changes.append(.restored)
+            if self.featureLevel >= Self.linksLevel { self.forgetLineage() }
         }
         var batch: LogBatch = LogBatch()
         batch.commands = copy.commands
         let result: LogResult = try self.applyBatch(batch, &context)
         self.copySessions(of: rows, &context)
         self.copyKeys(of: rows, &context)
-        self.copyDocuments(of: rows, &context)
+        for page in pages + [rows] { self.copyDocuments(of: page, &context) }
+        if isShared { self.dropPages(&context) }
         return result
     }
 
@@ -89,6 +96,10 @@ extension Registry {
     private mutating func copyDocuments(of rows: Registry, _ context: inout ApplyContext) {
         for (key, hashed) in rows.documents.rows {
             var document: Document = hashed.row
+            if context.isShared, document.body.isEmpty {
+                self.dropDocument(key, &context)
+                continue
+            }
             document.createIndex = min(document.createIndex, context.index)
             document.modifyIndex = context.index
             // The alias has passed to this document. Its former owner is gone, or comes again with another one.
@@ -98,6 +109,7 @@ extension Registry {
             context.noteDocument(before: self.documents.get(key), after: document)
             self.loadDocument(document)
             self.noteDocument(key, of: document.kind, &context)
+            self.extendLineage(by: document, &context)
         }
     }
 

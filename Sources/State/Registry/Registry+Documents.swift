@@ -23,6 +23,8 @@ extension Registry {
         let existing = self.documents.get(key)
         if put.onlyIfUnchanged, (existing?.modifyIndex ?? 0) != put.casIndex { return false }
         var document = Document(kind: put.kind, name: put.name, alias: put.alias, body: put.body.array)
+        try self.demandOwn(existing, context)
+        try self.demandOwn(document, context)
         if !put.session.isEmpty {
             guard self.sessions.contains(ByteKey(put.session)) else { throw .invalid("invalid session") }
             document.owner = .session(put.session)
@@ -40,6 +42,7 @@ extension Registry {
         self.loadDocument(document)
         if self.isJournaled(put.kind) { context.noteDocument(before: existing, after: document) }
         self.noteDocument(key, of: put.kind, &context)
+        self.extendLineage(by: document, &context)
         self.obeyShutOut(in: document, &context)
         if put.newestKept > 0 { self.dropOldest(of: put.kind, keeping: Int(put.newestKept), &context) }
         return true
@@ -47,10 +50,11 @@ extension Registry {
 
     mutating func applyDocumentDelete(
         _ delete: LogDocumentDelete, _ context: inout ApplyContext
-    ) -> Bool {
+    ) throws(CommandFailure) -> Bool {
         let key = documentKey(delete.kind, delete.name)
         guard let existing = self.documents.get(key) else { return !delete.onlyIfUnchanged }
         if delete.onlyIfUnchanged, existing.modifyIndex != delete.casIndex { return false }
+        try self.demandOwn(existing, context)
         self.dropDocument(key, &context)
         return true
     }
@@ -87,6 +91,7 @@ extension Registry {
         guard let dropped = self.unloadDocument(key) else { return nil }
         context.noteDocument(before: dropped, after: nil)
         self.noteDocument(key, of: dropped.kind, &context)
+        self.extendLineage(by: dropped, &context)
         return dropped
     }
 

@@ -54,6 +54,7 @@ extension Registry {
         self.applyEmpty(at: index, term: term)
         self.featureLevel = max(self.featureLevel, level)
         self.staging = nil
+        self.forgetLineage()
         self.noteAllChanged(at: self.shownIndex - 1)
         self.loadDocument(
             Document(

@@ -85,6 +85,7 @@ extension Registry {
         restored.limitIndexes(to: context.index)
         self.keepLastingDocuments(in: &restored)
         self.keepLinks(in: &restored)
+        self.keepCopy(in: &restored)
         self.adopt(restored, context.index)
         invariant(
             self.hashes.restorable == restored.hashes.restorable,

@@ -271,7 +271,7 @@ extension Registry {
             self.revoked.set(node.nodeID, RevokedNode(name: node.name))
             return .ok(true)
         case .documentPut(let put): return .ok(try self.applyDocumentPut(put, &context))
-        case .documentDelete(let delete): return .ok(self.applyDocumentDelete(delete, &context))
+        case .documentDelete(let delete): return .ok(try self.applyDocumentDelete(delete, &context))
         case .batch(let batch): return try self.applyBatch(batch, &context)
         case .copy(let copy): return try self.applyCopy(copy, &context)
         }

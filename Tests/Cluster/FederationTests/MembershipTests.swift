@@ -21,6 +21,39 @@ extension Membership {
 }
 
 struct MembershipTests {
+    @Test func afterTwoPromotionsAtOnceAllFollowOneWhichCanRemoveTheOldPrimary() throws {
+        var all = ["dc1": Membership(cluster: "dc1")]
+        let secondaries = ["dc2", "dc3", "dc4"]
+        for name in secondaries { try all["dc1"]?.inviteAndTake(link(name)) }
+        for name in secondaries {
+            var member = Membership(cluster: name)
+            try member.join(link("dc1", id: name))
+            member.follow(try #require(all["dc1"]).roster, as: name)
+            all[name] = member
+        }
+        #expect(throws: ClusterError.self) { try all["dc1"]?.promote() }
+        for name in ["dc2", "dc3"] { try all[name]?.promote() }
+        for (name, member) in all {
+            for var other in member.links {
+                other.promotion = all[other.name]?.ownPromotion
+                all[name]?.learn(other, of: other.id)
+            }
+        }
+        #expect(all.compactMapValues { $0.successor?.name } == ["dc1": "dc3", "dc2": "dc3", "dc4": "dc3"])
+        var primary = try #require(all["dc3"])
+        all["dc3"] = nil
+        let roster = primary.roster
+        try primary.remove("dc1")
+        for (name, var member) in all {
+            #expect(throws: ClusterError.self) { try member.accept("dc2") }
+            try member.accept("dc3")
+            member.follow(roster, as: name)
+            #expect(member.primary?.name == "dc3" && member.successor == nil && member.links.count == 3)
+            member.follow(primary.roster, as: name)
+            #expect(member["dc1"] == nil)
+        }
+    }
+
     @Test func aTokenAdmitsOneClusterUnderOneNameUntilItEnds() throws {
         var primary = Membership(cluster: "dc1")
         try primary.inviteAndTake(link("dc2"))

@@ -111,6 +111,7 @@ def test_the_copy_is_held_when_the_primary_has_lost_its_past(pair, folder, fate)
     assert eventually(secondary.records) == before
     if fate == "emptied":
         # It has lost the link, too.
+        assert "was emptied" in secondary.copy_is("held")["Reason"]
         doctor.finds(agent, "datacenter-copy", "dc2")
         secondary.join(primary)
 

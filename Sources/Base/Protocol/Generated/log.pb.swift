@@ -1173,6 +1173,10 @@ public nonisolated struct LogCopy: Sendable {
   /// a row stream of keys, sessions and documents
   public var rows: Data = Data()
 
+  /// Feature level 7: it may change what a secondary datacenter has copied. The pages that its conditions name are applied
+  /// before its rows, and all pages are dropped. A document without a body stands for its deletion.
+  public var isShared: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -3325,7 +3329,7 @@ nonisolated extension LogRestoreCommit: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension LogCopy: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Copy"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}conditions\0\u{3}index_floor\0\u{1}commands\0\u{1}rows\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}conditions\0\u{3}index_floor\0\u{1}commands\0\u{1}rows\0\u{3}is_shared\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3337,6 +3341,7 @@ nonisolated extension LogCopy: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.indexFloor) }()
       case 3: try { try decoder.decodeRepeatedMessageField(value: &self.commands) }()
       case 4: try { try decoder.decodeSingularBytesField(value: &self.rows) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.isShared) }()
       default: break
       }
     }
@@ -3355,6 +3360,9 @@ nonisolated extension LogCopy: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if !self.rows.isEmpty {
       try visitor.visitSingularBytesField(value: self.rows, fieldNumber: 4)
     }
+    if self.isShared != false {
+      try visitor.visitSingularBoolField(value: self.isShared, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3363,6 +3371,7 @@ nonisolated extension LogCopy: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if lhs.indexFloor != rhs.indexFloor {return false}
     if lhs.commands != rhs.commands {return false}
     if lhs.rows != rhs.rows {return false}
+    if lhs.isShared != rhs.isShared {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -43,6 +43,8 @@ public struct DatacenterStatus: Sendable, Equatable, Codable {
     /// Why an address does not respond now; "" if all do. It may contain text from the other side.
     public var lastError: String = ""
     public var warnings: [String] = []
+    /// Only in the own row, and only at a secondary or a replaced primary.
+    public var copy: CopyStatus?
 
     public static let path: String = "/v1/operator/datacenters"
 
@@ -56,7 +58,7 @@ public struct DatacenterStatus: Sendable, Equatable, Codable {
     private enum CodingKeys: String, CodingKey {
         case name = "Name", state = "State", isPrimary = "Primary", servers = "Servers"
         case roundTripMs = "RoundTripMs", lastContactMs = "LastContactMs", lastError = "LastError"
-        case warnings = "Warnings"
+        case warnings = "Warnings", copy = "Copy"
     }
 }
 

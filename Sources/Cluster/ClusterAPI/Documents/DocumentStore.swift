@@ -29,6 +29,8 @@ public struct DocumentStore: Sendable {
     public var onWritten: (@Sendable (LogCommand, LogResult) -> Void)?
     /// Set if the stored document decides which right a write needs.
     public var author: WriteAuthor?
+    /// These are applied in the same log entry as a `put`, if its compare-and-set succeeds. They may change shared documents.
+    public var alongside: [LogCommand] = []
 
     /// - Parameters:
     ///   - identity: who writes, for the log; nil: this node.
@@ -77,7 +79,22 @@ public struct DocumentStore: Sendable {
         command.documentPut.onlyIfUnchanged = index != nil
         command.documentPut.casIndex = index ?? 0
         command.documentPut.newestKept = newestKept
-        return try await self.write(command)
+        if self.alongside.isEmpty { return try await self.write(command) }
+        var before: Document = document
+        before.modifyIndex = index ?? 0
+        return try await self.write(Self.sharing([command] + self.alongside, ifUnchanged: index == nil ? [] : [before]))
+    }
+
+    /// One command that may change the shared documents of a secondary datacenter.
+    public static func sharing(_ commands: [LogCommand], ifUnchanged documents: [Document] = []) -> LogCommand {
+        var command = LogCommand()
+        (command.copy.commands, command.copy.isShared) = (commands, true)
+        command.copy.conditions = documents.map { document in
+            var condition = LogUnchanged()
+            (condition.kind, condition.name, condition.index) = (document.kind, document.name, document.modifyIndex)
+            return condition
+        }
+        return command
     }
 
     /// Writes several documents with one log entry. Documents that the state machine refuses are left out.
@@ -188,9 +205,9 @@ public struct DocumentStore: Sendable {
         }
         self.onWritten?(command, result)
         return switch result.kind {
-        case .ok(true): .done
+        case .ok(true), .batch: .done
         case .failure(let failure): .refused(failure)
-        case .ok, .txn, .sessionID, .batch, nil: .outdated
+        case .ok, .txn, .sessionID, nil: .outdated
         }
     }
 

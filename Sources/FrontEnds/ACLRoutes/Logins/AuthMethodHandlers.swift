@@ -2,6 +2,7 @@ import AccessPolicy
 import Authentication
 import ClusterAPI
 import HTTPAPI
+import Logging
 import Registry
 import Units
 
@@ -52,6 +53,10 @@ struct AuthMethodHandlers {
                 let method: AuthMethod
                 do throws(AccessRecordError) {
                     method = try draft.complete(replacing: registry.authMethod(draft.name).value)
+                    if method.locality == "global", registry.primaryDatacenter != nil {
+                        throw AccessRecordError(
+                            "Invalid Auth Method: TokenLocality 'global' can only be used in the primary datacenter")
+                    }
                 } catch {
                     request.auditNote?.keep()
                     throw .refused(.failed, error.text)
@@ -80,7 +85,14 @@ struct AuthMethodHandlers {
     func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let name = request.restText
         if name.isEmpty { throw APIError(400, "Missing auth method name") }
-        return try await api.delete(AuthMethod.kind, AuthMethod.id(of: name), request)
+        let response: APIResponse = try await api.delete(AuthMethod.kind, AuthMethod.id(of: name), request)
+        guard let registry = try api.server.currentView?.registry, registry.hasLinksDocument else { return response }
+        let left: Int = registry.accessTokens().value.count {
+            $0.methodIndex == nil && AuthMethod.id(of: $0.method) == AuthMethod.id(of: name)
+        }
+        let text: String =
+            "\(left) copied tokens of a method with this name stay valid: GET /v1/acl/tokens?authmethod= lists them"
+        return api.warning(left == 0 ? [] : [text], "an auth method was deleted", ("method", name), response)
     }
 }
 

@@ -116,6 +116,7 @@ struct LoginHandlers {
         if token?.method.isEmpty ?? true {
             throw APIError(403, "Permission denied: token wasn't created via login")
         }
+        if token?.isLocal == false, let response = try await api.answerAtPrimary(request) { return response }
         // The log names who has done it.
         var own = request
         own.caller = caller
@@ -224,7 +225,7 @@ private struct Login {
         // Consul's client sends Meta only with the first half of a login in a browser.
         let meta = self.meta.isEmpty ? identity.meta : self.meta
         token.description = meta.isEmpty ? self.words : "\(self.words): \(meta)"
-        token.isLocal = method.locality != "global"
+        token.isLocal = method.locality != "global" || self.api.datacenters?.copyStatus != nil
         token.createTime = SystemClock.wallTime()
         if method.tokenLife > 0 { token.expirationTime = token.createTime + method.tokenLife }
         do throws(AccessRecordError) {

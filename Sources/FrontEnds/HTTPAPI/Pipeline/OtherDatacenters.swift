@@ -30,7 +30,7 @@ extension HTTPAPI {
     }
 
     /// On a server, it is true from the first token or link on, and while the server has no state.
-    private var mayHaveLinks: Bool {
+    var mayHaveLinks: Bool {
         guard self.datacenters != nil, let server = try? self.server else {
             return !self.cluster.otherDatacenters.isEmpty
         }
@@ -50,18 +50,24 @@ extension HTTPAPI {
             throw request.route?.isMarkedRead == true ? error.marked : error
         }
         try self.checkRates(request, isWrite: request.mayChange, isFar: true)
+        return try await self.send(request, over: link, state)
+    }
+
+    func isLocalToken(_ token: String, in state: ReadView) throws(APIError) -> Bool {
+        guard self.callers.isEnabled, !token.isEmpty else { return false }
+        let secrets: TokenSecrets = try self.server.tokenSecrets
+        return state.reading { $0.accessToken(withSecretHash: secrets.hash(token, in: $0)).value?.isLocal == true }
+    }
+
+    func send(_ request: APIRequest, over link: any HTTPForwarder, _ state: ReadView) async throws(APIError)
+        -> APIResponse
+    {
         // Watches must not hold up renewals and revocations.
         let isVital: Bool = request.mayChange && request.route?.isVital == true
         let slot: Quota.Reservation = try self.startWaiting(request, wasAdmitted: isVital)
         defer { withExtendedLifetime(slot) {} }
         var token: String = self.usedToken(of: request)
-        if self.callers.isEnabled, !token.isEmpty {
-            let secrets: TokenSecrets = try self.server.tokenSecrets
-            let stored: AccessToken? = state.reading {
-                $0.accessToken(withSecretHash: secrets.hash(token, in: $0)).value
-            }
-            if stored?.isLocal == true { token = "" }
-        }
+        if try self.isLocalToken(token, in: state) { token = "" }
         let sent: APIRequest =
             request.query.has("token")
             ? try request.asking(with: request.query.parameters.filter { $0.name != "token" }) : request
@@ -105,6 +111,7 @@ private final class FarRequest: HTTPForwarder {
     static let tokenHeader: String = "X-Consul-Token"
     static let headers: [String] = [
         FarRequest.tokenHeader, "Accept", "X-Forwarded-For", ForwardedHeader.client, ForwardedHeader.parts,
+        ForwardedHeader.translates,
     ]
 
     private let link: any HTTPForwarder

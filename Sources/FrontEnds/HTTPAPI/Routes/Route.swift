@@ -86,6 +86,8 @@ public final class Route: Sendable {
         public static var refusesIdempotencyKey: Traits { Traits(rawValue: 1 << 8) }
         /// `Datacenter` in the body takes precedence over `?dc`.
         public static var datacenterInBody: Traits { Traits(rawValue: 1 << 9) }
+        /// A secondary datacenter lets its primary answer.
+        public static var sharedWrite: Traits { Traits(rawValue: 1 << 14) }
         /// The handler sets `cached`, so an agent tells its server which body it has. `answersFromCache` implies this.
         public static var repeatsBodies: Traits { Traits(rawValue: 1 << 15) }
     }
@@ -126,7 +128,7 @@ public final class Route: Sendable {
     ) {
         self.method = method
         self.pattern = pattern
-        self.handler = handler
+        self.handler = traits.contains(.sharedWrite) ? HTTPAPI.atPrimary(handler) : handler
         self.subject = subject
         self.needs = needs
         self.lists = lists

@@ -371,6 +371,13 @@ public final class MeshAuthorityService: Sendable {
     /// Does the maintenance once: creates the first CA, removes old roots, and renews the certificate that signs leaves.
     public func maintain() async throws(ClusterError) {
         if self.isSecondary || self.awaitsVault && self.isMissing { return }
+        if let current, current.state.isDelegated, (try? current.issuer()) != nil {
+            // A secondary that was rebuilt from its backup is not promoted.
+            let restored: Document? = self.cluster.currentView?.registry.document(
+                Registry.linksKind, Registry.restoredLinks
+            ).value
+            if restored != nil || self.datacenters?.copyStatus != nil { return }
+        }
         let isLinked: Bool = self.cluster.currentView?.registry.hasLinksDocument == true
         let members: [String] = isLinked ? self.datacenters?.statuses.dropFirst().map(\.name) ?? [] : []
         let now = self.clock()

@@ -32,6 +32,8 @@ public struct CatalogFacts: Sendable, Equatable, Codable {
     public var isVaultSealed: Bool?
     /// True if Vault has a new root, and the old one can't sign it.
     public var vaultAwaitsNewRoot: Bool?
+    /// Why the leader can't follow the CA of the primary datacenter.
+    public var primaryAuthorityFailure: String?
     /// A link is slow if each call takes so long.
     public var slowCall: UInt64 = Self.usualSlowCall
 

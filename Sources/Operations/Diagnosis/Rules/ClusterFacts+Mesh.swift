@@ -4,7 +4,9 @@ import Units
 extension ClusterFacts {
     private static let day: Int64 = 86_400
 
-    var meshFindings: [Finding] { [self.expiringAuthority, self.failingVault, self.deadRoutes].compactMap { $0 } }
+    var meshFindings: [Finding] {
+        [self.expiringAuthority, self.authorityBehind, self.failingVault, self.deadRoutes].compactMap { $0 }
+    }
 
     var meshNotes: [String] {
         guard let names = self.catalog?.permissive, !names.isEmpty else { return [] }
@@ -26,6 +28,15 @@ extension ClusterFacts {
             summary: "The mesh's CA \(end). After its end, services refuse each other.",
             remedy: "Put a new root or intermediate into ca.json, or give the mount in Vault a new CA.",
             command: "serai connect ca set-config -config-file ca.json")
+    }
+
+    private var authorityBehind: Finding? {
+        guard let reason = self.catalog?.primaryAuthorityFailure else { return nil }
+        return Finding(
+            "mesh-ca-behind", .warning, subjects: [],
+            summary: "The mesh's CA can't follow the primary datacenter: \(reason).",
+            remedy: "Repair the link, or the primary's CA. Services get certificates until the intermediate ends.",
+            command: "serai connect status")
     }
 
     private var failingVault: Finding? {

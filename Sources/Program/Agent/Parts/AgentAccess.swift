@@ -35,7 +35,11 @@ struct AgentAccess: NodePart {
             let callers: ServerCallers = ServerCallers(
                 cluster: server, settings: configuration.access, slots: slots, uses: uses,
                 firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() },
-                awaitCopy: { await migration?.awaitCopy(ofToken: $0) ?? true })
+                awaitCopy: { secret in
+                    // Without the primary, the last copy decides.
+                    if let links = server.datacenters, await links.catchUp() == nil { return false }
+                    return await migration?.awaitCopy(ofToken: secret) ?? true
+                })
             self.callers = callers
             self.storage = nil
             let secret = configuration.initialManagementToken
@@ -61,7 +65,7 @@ struct AgentAccess: NodePart {
     private static func createFirstToken(_ secret: Secret, _ server: Server, _ logger: Logger) async {
         while !Task.isCancelled {
             if server.isLeader, let view = server.currentView {
-                if AccessBootstrap.resetIndex(in: view.registry) != nil { return }
+                if AccessBootstrap.resetIndex(in: view.registry) != nil || server.primaryDatacenter != nil { return }
                 do throws(ClusterError) {
                     let accessor = NodeID(random: .random(in: .min ... .max)).uuid
                     _ = try await AccessBootstrap(server).run(

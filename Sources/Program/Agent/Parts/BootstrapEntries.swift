@@ -66,6 +66,13 @@ struct BootstrapEntries: Sendable {
                 isReadable = ConfigEntry(existing)?.privateKey.contains("-----BEGIN") == true
             }
             if isThere { return .keep }
+            if let primary = registry.primaryDatacenter, document.isShared {
+                self.logger.warning(
+                    "config_entries.bootstrap has no effect in a secondary datacenter: write the entry with serai config write",
+                    metadata: ["kind": "\(entry.kind.rawValue)", "name": "\(entry.name)", "primary": "\(primary)"])
+                isThere = true
+                return .keep
+            }
             if let fault { throw .refused(.failed, fault) }
             if let conflict = registry.conflict(writing: entry) { throw .refused(.failed, conflict) }
             return .put(document)

@@ -10,7 +10,8 @@ struct DatacenterCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = .init(
         commandName: "datacenter", abstract: "Links this cluster with other datacenters",
         subcommands: [
-            DatacenterJoin.self, DatacenterLeave.self, DatacenterList.self, DatacenterRemove.self,
+            DatacenterAccept.self, DatacenterJoin.self, DatacenterLeave.self, DatacenterList.self,
+            DatacenterPromote.self, DatacenterRemove.self,
             DatacenterResume.self, DatacenterToken.self,
         ])
 }
@@ -68,10 +69,15 @@ struct DatacenterJoin: AsyncParsableCommand {
         commandName: "join", abstract: "Links this datacenter with the primary that made a token",
         discussion: """
             Run it once, at any node of the joining datacenter. It needs operator:write and acl:write. The servers of both \
-            datacenters must reach each other's RPC port, 8300 by default. Each datacenter keeps its own data.
+            datacenters must reach each other's RPC port, 8300 by default.
 
-            Exit status: 0 when the link is active, 2 if it is stored but not active after 10 s, 1 for an error.
+            The primary's global tokens, policies, roles, config entries and mesh CA replace those here. If there are any, the \
+            command lists them and changes nothing, unless you add -replace. Local tokens, keys and the catalog stay.
+
+            Exit status: 0 when the copy is complete, 2 if the link is stored but the copy is not, 1 for an error.
             """)
+    @Flag(name: .customLong("replace"), help: "Give up the shared records of this datacenter.") var replace: Bool =
+        false
     @OptionGroup var own: DatacenterAddresses
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Argument(
@@ -82,31 +88,20 @@ struct DatacenterJoin: AsyncParsableCommand {
     private struct Request: Encodable {
         var Token: String
         var Addresses: [String]
+        var Replace: Bool
     }
 
     private static let mark: String = "serai-datacenter-"
 
     func run() async throws {
-        let request: Request = .init(Token: try self.token(), Addresses: self.own.addresses)
+        let request: Request = .init(Token: try self.token(), Addresses: self.own.addresses, Replace: self.replace)
         let client: APIClient = try self.api.client()
-        Progress.note("Contacting the primary, which then connects back. This takes up to 25 s.")
-        var list: [DatacenterStatus] = try await client.changeLinks(
+        Progress.note("Contacting the primary, and copying its records. This takes up to a minute.")
+        let list: [DatacenterStatus] = try await client.changeLinks(
             .PUT, "join", body: JSONText.body(request), failing: "Error joining"
         ).decoded([DatacenterStatus].self)
-        Progress.note("The primary has accepted. Waiting for the link.")
-        let end: Instant = SystemClock.now() + Nanoseconds.seconds(10)
-        while list.activePrimary == nil, SystemClock.now() < end {
-            try await Task.sleep(nanoseconds: 250_000_000)
-            // The link is stored, so a failed poll must not look like a failed join.
-            if let newer = try? await client.datacenters(timeout: .seconds(2)) { list = newer }
-        }
-        guard let primary = list.activePrimary else {
-            try list.show(self.api)
-            throw CommandFailure(
-                "Joined, but the link to the primary is not active after 10 s. The servers keep trying: see serai datacenter list.",
-                code: 2)
-        }
-        try list.show(self.api, after: "Joined. The link to \(primary.name) is active.")
+        let primary: String = list.first(where: \.isPrimary)?.name ?? "the primary"
+        try list.showCopy(self.api, after: "Joined", "The link to \(primary) is active.")
     }
 
     private func token() throws -> String {
@@ -145,6 +140,8 @@ struct DatacenterList: AsyncParsableCommand {
               leaderless  servers there respond, but have no leader
               failing     no server there responds, or they refuse the link
               suspended   a restore has brought the link back; see resume
+
+            A secondary also shows its copy of the primary's tokens and config entries: current, behind, or held (see accept).
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
@@ -217,10 +214,11 @@ extension APIClient {
         return try reply.decoded([DatacenterStatus].self)
     }
 
-    fileprivate func changeLinks(
+    func changeLinks(
         _ method: HTTPVerb, _ rest: String, body: [UInt8]? = nil, failing: String
     ) async throws -> AgentReply {
-        let reply: AgentReply = try await self.send(method, "/v1/operator/datacenter/" + rest, body: body)
+        let reply: AgentReply = try await self.send(
+            method, "/v1/operator/datacenter/" + rest, body: body, timeout: .seconds(300))
         // An unknown name has this status too.
         if reply.status == 404, try await self.send(.GET, DatacenterStatus.path).status == 404 { throw Self.tooOld }
         try reply.demandSuccess(failing: failing)
@@ -233,20 +231,29 @@ extension APIClient {
 }
 
 extension [DatacenterStatus] {
-    fileprivate var activePrimary: DatacenterStatus? { self.first { $0.isPrimary && $0.state == .active } }
+    /// Fails with status 2 unless the copy is current.
+    func showCopy(_ api: APIOptions, after action: String, _ result: String) throws {
+        if self.first?.copy?.state == .current { return try self.show(api, after: "\(action). \(result)") }
+        try self.show(api)
+        throw CommandFailure(
+            "\(action), but the primary's records are not copied yet: see serai datacenter list.", code: 2)
+    }
 
     /// - Parameter result: the outcome of a change. It replaces the table.
-    fileprivate func show(_ api: APIOptions, after result: String? = nil) throws {
+    func show(_ api: APIOptions, after result: String? = nil) throws {
         if api.format == .json { return Output.line(try JSONText.of(self)) }
         if let result {
             Output.line(result.printable)
         } else {
-            let head: [String] = ["Datacenter", "Role", "State", "Servers alive", "Round trip", "Last contact"]
+            let head: [String] = ["Datacenter", "Role", "State", "Servers alive", "Round trip", "Last contact", "Copy"]
             Output.print(table: [head] + self.map(\.row))
         }
         var problems: [String] = []
         for status in self {
             if !status.lastError.isEmpty { problems.append("Error: \(status.name): \(status.lastError)") }
+            if let copy = status.copy, !copy.reason.isEmpty {
+                problems.append("Warning: \(status.name): the copy is \(copy.state): \(copy.reason)")
+            }
             for warning in status.warnings { problems.append("Warning: \(status.name): \(warning)") }
         }
         if !problems.isEmpty { Output.line("") }
@@ -260,6 +267,10 @@ extension DatacenterStatus {
         let tenths: Double? = self.roundTripMs.map { ($0 * 10).rounded() }
         let roundTrip: String = tenths.map { "\($0 / 10) ms" } ?? "-"
         let contact: String = self.lastContactMs.map { "\(TimeText.span(seconds: $0 / 1_000)) ago" } ?? "-"
-        return [self.name, self.isPrimary ? "primary" : "secondary", self.state.rawValue, alive, roundTrip, contact]
+        let age: String = self.copy?.ageMs.map { ", \(TimeText.span(seconds: $0 / 1_000)) old" } ?? ""
+        let copy: String = self.copy.map { $0.state.rawValue + age } ?? "-"
+        return [
+            self.name, self.isPrimary ? "primary" : "secondary", self.state.rawValue, alive, roundTrip, contact, copy,
+        ]
     }
 }

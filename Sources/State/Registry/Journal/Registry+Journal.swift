@@ -5,7 +5,9 @@ extension Registry {
     /// The kind of the servers' record of their scheduled backups.
     public static let backupsKind = "backups"
     /// These documents are no decisions of anybody.
-    static let unjournaledKinds: [String] = [Self.coordinateKind, Self.leaseKind, Self.historyKind, Self.backupsKind]
+    static let unjournaledKinds: [String] = [
+        Self.coordinateKind, Self.leaseKind, Self.historyKind, Self.backupsKind, Self.copyKind, Self.copyPageKind,
+    ]
 
     /// The index of the last entry that may have added something to the journal.
     public var journalIndex: Answer<LogIndex> {

@@ -1,0 +1,229 @@
+import ClusterAPI
+import FoundationEssentials
+import Logging
+import Protocol
+import Registry
+import Replication
+import Synchronization
+import Transport
+import Units
+
+/// The other parts of a server that the copy needs.
+public protocol SharingPorts: Sendable {
+    func isMigrating(_ state: Registry) -> Bool
+    func isAuthorityInUse(_ state: Registry) -> Bool
+    /// Saves a backup of the present state, and returns its path.
+    func keepState() async throws(ClusterError) -> String
+}
+
+/// Both ends of the copy. A promotion changes which one is at work.
+final class Sharing: Sendable {
+    let service: CopyService
+    let follower: CopyFollower
+    let offers: Mutex<[PrimaryService: PrimaryService.Responder]>
+    let ports: Mutex<(any SharingPorts)?> = Mutex(nil)
+
+    init(_ server: any ServerAPI, access: AccessMode, logger: Logger) {
+        let service = CopyService(server, hasAccessControl: access != .off)
+        self.service = service
+        self.follower = CopyFollower(server, hasAccessControl: access != .off, logger: logger)
+        self.offers = Mutex([.copy: service.answer])
+    }
+}
+
+extension Contact: PrimaryLink {
+    fileprivate func freshRoster() async throws -> Membership.Roster? {
+        guard let address = self.reach.usable.first else { return nil }
+        let probe = PeerRequest(.probe, Probe(address: "", rosterVersion: 0))
+        let response: ProbeResponse = try await self.pool.connection(to: address).call(probe, timeout: .seconds(6))
+            .linkMessage()
+        return response.roster
+    }
+
+    func askPrimary(_ service: PrimaryService, _ body: [UInt8], timeout: Nanoseconds) async throws(ClusterError)
+        -> [UInt8]
+    {
+        let request = PeerHTTPRequest(LinkMethod.ask.rawValue, service.rawValue, body: body)
+        let response: PeerHTTPResponse
+        do throws(ClusterError) {
+            response = try await FarCall(self).forward(request, retry: .always, timeout: timeout)
+        } catch {
+            let cause: String = self.reach.best == nil ? self.reach.failure : ""
+            throw .refused(
+                .unavailable, "\(self.link.name) gives no response" + (cause.isEmpty ? " in time" : ": \(cause)"))
+        }
+        if response.status == 200 { return Array(response.body) }
+        throw .refused(.failed, "\(self.link.name): \(String(decoding: response.body.prefix(500), as: UTF8.self))")
+    }
+}
+
+// The records that a primary hands down, and the change of the primary.
+extension DatacenterLinks {
+    /// Runs until cancelled.
+    public func keepCopy(_ others: any SharingPorts) async {
+        self.sharing.ports.withLock { $0 = others }
+        await self.sharing.follower.run(
+            over: self, leads: { self.ports.isLeader && self.known?.membership.successor == nil },
+            keepState: others.keepState)
+    }
+
+    public func offer(_ service: PrimaryService, _ answer: @escaping PrimaryService.Responder) {
+        self.sharing.offers.withLock { $0[service] = answer }
+    }
+
+    func serve(_ request: PeerHTTPRequest, from datacenter: String) async -> PeerResponse {
+        var response = PeerResponse()
+        do throws(ClusterError) {
+            if let primary = self.known?.membership.primary {
+                throw .refused(.conflict, "the primary is \(primary.name)")
+            }
+            guard let service = PrimaryService(rawValue: request.target), request.body.count <= 64 << 10,
+                let answer = self.sharing.offers.withLock({ $0[service] })
+            else {
+                throw .refused(
+                    .invalid, "this server does not offer that: compare its version and its connect settings")
+            }
+            (response.http.status, response.http.body) = (200, Data(try await answer(Array(request.body), datacenter)))
+        } catch {
+            (response.http.status, response.http.body) = (500, Data("\(error)".utf8))
+        }
+        return response
+    }
+
+    private func contact(_ link: Link?) throws(ClusterError) -> Contact {
+        guard let link, let contact = self.known?.contacts[link.name] else {
+            throw .refused(.conflict, "this datacenter is no secondary, and knows of no other that was promoted")
+        }
+        return contact
+    }
+
+    public func askPrimary(_ service: PrimaryService, _ body: [UInt8], timeout: Nanoseconds) async throws(ClusterError)
+        -> [UInt8]
+    {
+        try await self.contact(self.known?.membership.primary).askPrimary(service, body, timeout: timeout)
+    }
+
+    public func catchUp() async -> Bool? {
+        self.known?.membership.primary == nil ? true : await self.sharing.follower.catchUp(over: self)
+    }
+
+    public var copyStatus: CopyStatus? {
+        guard let membership = self.known?.membership else { return nil }
+        var status: CopyStatus? = self.sharing.follower.status
+        let reason: String
+        if let successor = membership.successor {
+            reason = "\(successor.name) was promoted to be the primary: \(CopyFollower.remedy)"
+        } else if status == nil, let primary = membership.primary {
+            let resume: String = primary.isSuspended ? "serai datacenter resume \(primary.name), and then " : ""
+            reason =
+                "a backup has brought the link to \(primary.name): run \(resume)serai datacenter accept, or else serai datacenter leave -force"
+        } else if let primary = membership.primary,
+            self.known?.contacts[primary.name]?.reach.isDisowned(at: SystemClock.now()) == true
+        {
+            reason = "\(primary.name) was emptied, or has removed this datacenter: leave, or \(Link.repair)"
+        } else {
+            return status
+        }
+        status = status ?? CopyStatus(.held)
+        status?.state = .held
+        status?.reason = reason
+        return status
+    }
+
+    public func placeOfSharedWrites(in registry: Registry) throws(ClusterError) -> (primary: String, copied: CopyPoint)?
+    {
+        guard let status = self.copyStatus else { return nil }
+        let refusal: String = "\(self.name) can't change global tokens, policies, roles or config entries now"
+        if status.state == .held { throw .refused(.failed, "\(refusal), because \(status.reason)") }
+        guard let position = CopyPosition(in: registry), position.phase == .following, let point = position.point else {
+            throw .refused(
+                .unavailable, "\(refusal): it waits for the primary's. serai datacenter list shows the progress")
+        }
+        return (position.primary, point)
+    }
+
+    // MARK: - Orders
+
+    /// The position that a join stores. Nil if the join only repairs the link of a secondary.
+    func firstPosition(of primary: String, replaces: Bool) async throws(ClusterError) -> CopyPosition? {
+        let state: Registry = try await self.ports.view(.default, timeout: .seconds(10)).registry
+        if state.primaryDatacenter == primary { return nil }
+        var own: [String] = CopyFollower.ownRecords(in: state).lines
+        if try self.demandNoMigration().isAuthorityInUse(state) { own.insert("the mesh's CA and trust domain", at: 0) }
+        guard replaces || own.isEmpty else {
+            let lines: [String] =
+                ["The records of \(primary) would replace these of \(self.name):"] + own.map { "  " + $0 } + [
+                    "Create those that you need in \(primary), then join with -replace. Keys and the catalog stay. Local tokens stay without these policies and roles."
+                ]
+            throw .refused(.conflict, lines.joined(separator: "\n"))
+        }
+        return CopyPosition(primary: primary, replaces ? .replacing : .joining)
+    }
+
+    @discardableResult
+    func demandNoMigration() throws(ClusterError) -> any SharingPorts {
+        guard let others = self.sharing.ports.withLock({ $0 }), let view = self.ports.currentView else {
+            throw .noLeader
+        }
+        if others.isMigrating(view.registry) { throw .refused(.conflict, "finish the migration from Consul first") }
+        return others
+    }
+
+    /// The status tells the operator if the time was too short.
+    func awaitCopy() async {
+        let end: Instant = SystemClock.now() + .seconds(20)
+        while SystemClock.now() < end, !Task.isCancelled, self.copyStatus?.state ?? .held != .held {
+            if await self.sharing.follower.check(over: self, until: end) { return }
+            try? await Task.sleep(nanoseconds: 100_000_000)
+        }
+    }
+
+    private func wantedPrimary() async throws(ClusterError) -> Contact {
+        let membership: Membership = try await self.read()
+        return try self.contact(membership.successor ?? membership.primary)
+    }
+
+    public func preview() async throws(ClusterError) -> CopyPreview {
+        let primary: Contact = try await self.wantedPrimary()
+        return try await self.sharing.follower.preview(of: primary.link.name, over: primary)
+    }
+
+    public func accept(_ point: CopyPoint, _ store: DocumentStore) async throws(ClusterError) {
+        try self.demandNoMigration()
+        let primary: Contact = try await self.wantedPrimary()
+        let name: String = primary.link.name
+        guard try await self.sharing.follower.isKnown(point, over: primary) else {
+            throw .refused(.conflict, "\(name) does not have that state: look at the difference again")
+        }
+        var store: DocumentStore = store
+        store.alongside = try CopyPosition(primary: name, .replacing, point: point).commands()
+        try await self.change(store) { membership throws(ClusterError) in try membership.accept(name) }
+        self.logger.notice("the records of the primary were accepted", metadata: ["remote": "\(name)"])
+        await self.awaitCopy()
+    }
+
+    public func promote(isForced: Bool, _ store: DocumentStore) async throws(ClusterError) {
+        let before: Membership = try await self.read()
+        var trial: Membership = before
+        try trial.promote()
+        let isCurrent: Bool = await self.sharing.follower.check(over: self, until: SystemClock.now() + .seconds(10))
+        // A member that was removed a moment ago must not stay.
+        let roster: Membership.Roster? = isCurrent ? try? await self.contact(before.primary).freshRoster() : nil
+        guard isForced || roster != nil && before.successor == nil else {
+            let status: CopyStatus? = self.copyStatus
+            let age: String = status?.ageMs.map { "It was complete \($0 / 1000) s ago. " } ?? ""
+            let reason: String = status?.reason.isEmpty == false ? status?.reason ?? "" : "no response"
+            throw .refused(
+                .conflict,
+                "the copy here may lack the primary's last changes (\(reason)). \(age)If the primary is lost, promote with -force"
+            )
+        }
+        var store: DocumentStore = store
+        store.alongside = CopyPosition.ending
+        try await self.change(store) { membership throws(ClusterError) in
+            if let roster { membership.follow(roster, as: self.name) }
+            try membership.promote()
+        }
+        self.logger.notice("this datacenter is now the primary")
+    }
+}

@@ -1,0 +1,63 @@
+import ClusterAPI
+import Registry
+import Synchronization
+import Units
+
+/// Answers the `CopyRequest`s at a server of the primary datacenter.
+public final class CopyService: Sendable {
+    private struct Reader: Hashable {
+        var datacenter: String
+        var isPreview: Bool
+    }
+
+    private let server: any ServerAPI
+    private let hasAccessControl: Bool
+    private let surroundings: ClusterSurroundings
+    private let sources: Mutex<[Reader: (source: CopySource, used: Instant)]> = Mutex([:])
+
+    static let longestWait: Nanoseconds = .seconds(20)
+
+    public init(_ server: any ServerAPI, hasAccessControl: Bool, surroundings: ClusterSurroundings = .process) {
+        self.surroundings = surroundings
+        (self.server, self.hasAccessControl) = (server, hasAccessControl)
+    }
+
+    public func answer(_ body: [UInt8], from datacenter: String) async throws(ClusterError) -> [UInt8] {
+        let request: CopyRequest = try CopyJSON.value(body)
+        guard request.hasAccessControl || !self.hasAccessControl else {
+            throw .refused(
+                .denied, "the primary has access control, so \(datacenter) needs it too: set acl.enabled there")
+        }
+        let reader = Reader(datacenter: datacenter, isPreview: request.purpose == .preview)
+        var (page, watch, index): (CopyPage, [WatchKey], LogIndex) = try await self.page(for: request, of: reader)
+        if request.purpose == .changes, page.point == request.base {
+            try await self.server.waitForChange(of: watch, after: index, timeout: Self.longestWait)
+            (page, watch, index) = try await self.page(for: request, of: reader)
+        }
+        return try CopyJSON.bytes(page)
+    }
+
+    private func page(
+        for request: CopyRequest, of reader: Reader
+    ) async throws(ClusterError) -> (CopyPage, [WatchKey], LogIndex) {
+        var state: Registry = try await self.server.view(.default, timeout: .seconds(10)).registry
+        if state.lineage.value == nil, state.primaryDatacenter == nil {
+            // Another server may be faster.
+            _ = try await DocumentStore(self.server).put(
+                Lineage(id: self.surroundings.random(.max - 1)).document, ifModifiedAt: 0)
+            state = try await self.server.view(.default, timeout: .seconds(10)).registry
+        }
+        if let primary = state.primaryDatacenter { throw .refused(.conflict, "the primary is now \(primary)") }
+        var source: CopySource = self.sources.withLock { $0[reader]?.source } ?? CopySource()
+        let page: CopyPage = try source.page(
+            for: request, in: state, self.server.tokenSecrets, id: self.surroundings.random(.max - 1))
+        if request.purpose != .point { self.sources.withLock { $0[reader] = (source, self.surroundings.now()) } }
+        return (page, state.lineage.watch, state.appliedIndex)
+    }
+
+    /// Lets go of the states that nobody has asked about for this long.
+    public func forget(unusedFor time: Nanoseconds) {
+        let now: Instant = self.surroundings.now()
+        self.sources.withLock { $0 = $0.filter { now.since($0.value.used) < time } }
+    }
+}
