@@ -1,0 +1,152 @@
+# takes: 45 s
+"""Repairs in linked datacenters: a forced key rotation, an undone join, lost disks, a recovery and a former primary."""
+
+import pytest
+from datacenters import LINK_WARNINGS, Datacenter, intention, running
+from harness import SERAI, eventually, run, stays
+
+ALLOW = {"Action": "allow"}
+
+
+@pytest.fixture
+def strangers(folder):
+    with running(Datacenter(folder, 1), Datacenter(folder, 2)) as both:
+        for one in both:
+            one.expect(LINK_WARNINGS, r"\[WARN\].*(has no link|has suspended the link)")
+        yield both
+
+
+@pytest.fixture
+def pair(strangers):
+    strangers[1].join(strangers[0])
+    return strangers
+
+
+def roots(cluster):
+    found = eventually(lambda: cluster.any_server().get("/v1/connect/ca/roots"), lambda found: found["Roots"])
+    return found["TrustDomain"], found["ActiveRootID"], sorted(root["ID"] for root in found["Roots"])
+
+
+def accept(secondary, primary):
+    secondary.copy_is("held")
+    secondary.reaches(primary)
+    secondary.agent().serai("datacenter", "accept")
+    secondary.agrees_with(primary)
+    assert primary.knows(secondary.token())
+
+
+@pytest.mark.parametrize("side", ["primary", "secondary"])
+def test_a_new_token_repairs_a_link_that_a_forced_rotation_has_left_behind(pair, side):
+    primary, secondary = pair
+    rotating, absent = pair if side == "primary" else pair[::-1]
+    complaint = f"the key of {rotating.name} is not the known one"
+    for one in pair:
+        one.expect(complaint)
+    kept, revoked = secondary.token(), secondary.token()
+    absent.any_server().kill()
+    done = rotating.agent().serai("cluster", "rotate-key", "-force")
+    assert f"Left behind: the datacenter {absent.name}" in done.stdout + done.stderr
+
+    absent.any_server().start()
+    eventually(absent.links, lambda links: complaint in str(links))
+    primary.agent().delete(f"/v1/acl/token/{revoked.accessor}")
+    stays(lambda: secondary.knows(revoked), seconds=0.5)
+
+    # It needs neither -replace nor accept.
+    secondary.join(primary, Replace=False)
+    secondary.copy_is("current")
+    secondary.agrees_with(primary)
+    assert secondary.knows(kept) and not secondary.knows(revoked)
+    assert primary.knows(secondary.token())
+    primary.reaches(secondary)
+
+
+def test_a_replacing_join_is_undone_with_its_backup(strangers):
+    primary, secondary = strangers
+    server, operator = secondary.any_server(), secondary.operator
+    server.put(intention("web", "db"), ALLOW)
+    server.put("/v1/kv/version", "1")
+    own_records, own_roots = secondary.records(), roots(secondary)
+    secondary.join(primary)
+    eventually(lambda: roots(secondary) == roots(primary))
+    assert not secondary.knows(operator)
+    server.put("/v1/kv/version", "2")
+
+    (backup,) = server.data.glob("before-replacement/*.snap")
+    server.serai("datacenter", "leave")
+    server.serai("snapshot", "restore", backup)
+    secondary.operate_with(operator)
+    secondary.sees(primary, "suspended")
+    refused = server.ask(intention("web", "cache"), "PUT", ALLOW)
+    assert refused.status == 500 and "serai datacenter leave -force" in refused.text, refused
+    server.serai("datacenter", "leave", "-force")
+
+    secondary.copy_is(None)
+    stays(lambda: not secondary.links() and not primary.links(), seconds=1.5)
+    assert secondary.records() == own_records and roots(secondary) == own_roots
+    assert server.get("/v1/kv/version?raw") == 1 and not secondary.knows(primary.operator)
+    server.put(intention("web", "cache"), ALLOW)
+    assert "web>cache" in secondary.records() - primary.records()
+
+
+def test_a_secondary_that_is_rebuilt_from_its_backup_keeps_the_root(strangers, folder):
+    primary, secondary = strangers
+    server, first_operator = secondary.any_server(), secondary.operator
+    secondary.join(primary)
+    shared = eventually(lambda: roots(secondary), roots(primary).__eq__)
+    token, revoked = secondary.token(services=["web", "db"]), secondary.token()
+    server.serai("snapshot", "save", folder / "backup")
+    server.wipe()
+    primary.agent().delete(f"/v1/acl/token/{revoked.accessor}")
+
+    # The empty server creates the management token of its configuration.
+    secondary.operate_with(first_operator)
+    secondary.start()
+    server.serai("snapshot", "restore", folder / "backup")
+    secondary.operate_with(primary.operator)
+    secondary.sees(primary, "suspended")
+    assert "serai datacenter resume dc1" in secondary.copy_is("held")["Reason"]
+    # A datacenter that takes itself for promoted creates a root within 2 s.
+    stays(lambda: roots(secondary), shared.__eq__, seconds=3)
+    leaf = eventually(lambda: server.get("/v1/agent/connect/ca/leaf/web", token=token))
+    assert leaf["ServiceURI"] == f"spiffe://{shared[0]}/ns/default/dc/dc2/svc/web"
+
+    server.serai("datacenter", "resume", "dc1")
+    primary.reaches(secondary)
+    assert secondary.knows(revoked)
+    accept(secondary, primary)
+    assert not secondary.knows(revoked)
+    assert roots(secondary) == roots(primary) == shared
+    server.get("/v1/agent/connect/ca/leaf/db", token=token)
+
+
+def test_a_recovery_of_the_primary_holds_the_copy(pair):
+    primary, secondary = pair
+    survivor, revoked = primary.any_server(), secondary.token()
+    before = secondary.records()
+    survivor.kill()
+    run(SERAI, "operator", "raft", "recover", "-data-dir", survivor.data, "-allow-data-loss")
+    survivor.start()
+    eventually(lambda: survivor.put(intention("web", "db"), ALLOW))
+    survivor.delete(f"/v1/acl/token/{revoked.accessor}")
+
+    assert "recovered" in secondary.copy_is("held")["Reason"]
+    stays(secondary.records, before.__eq__, seconds=1)
+    # The primary's new generation must not stop the servers here.
+    assert secondary.agent().put("/v1/kv/local", "1") is True
+    accept(secondary, primary)
+    assert "web>db" in secondary.records() and not secondary.knows(revoked)
+
+
+def test_a_superseded_primary_removes_no_other_member(pair, folder):
+    first, second = pair
+    with Datacenter(folder, 3) as third:
+        third.expect(LINK_WARNINGS)
+        third.join(first)
+        second.sees(third, "active")
+        second.agent().serai("datacenter", "promote")
+        first.copy_is("held")
+        for words in (["remove", "dc3"], ["token", "-name", "dc4"]):
+            refused = first.agent().serai("datacenter", *words, check=False)
+            assert refused.returncode == 1 and "dc2 was promoted" in refused.stderr, refused
+        assert "dc3" in first.links() and "dc3" in second.links()
