@@ -220,7 +220,7 @@ let modules: [Module] = [
         path: "Cluster/Federation",
         imports: [
             "JSON", "Units", "Protocol", "Registry", "Cryptography", "Certificates", "Transport", "ClusterAPI", "Audit",
-            "NodeParts", "Threads", "Views", "AgentLink", "Replication",
+            "NodeParts", "Threads", "Views", "AgentLink", "Replication", "PreparedQueries",
         ], products: [logging, protobuf]),
     Module(
         path: "Cluster/Server",

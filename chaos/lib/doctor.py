@@ -69,7 +69,9 @@ class Doctor:
         self.run, self.token = run, harness.Token()
         self.turns = itertools.count(run.seed)
         if run.is_production:
-            self.token = production.create_token(run.members()[0], "doctor", RULES)
+            # Linked datacenters share the names of policies.
+            node = run.members()[0]
+            self.token = production.create_token(node, f"doctor-{node.name}", RULES)
 
     def ask(self, node: Any) -> list[Finding]:
         """Complains of an answer that is late, or whose exit status does not fit it."""

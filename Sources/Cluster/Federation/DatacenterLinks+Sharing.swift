@@ -139,6 +139,10 @@ extension DatacenterLinks {
             throw .refused(
                 .unavailable, "\(refusal): it waits for the primary's. serai datacenter list shows the progress")
         }
+        if self.known?.contacts[position.primary]?.reach.state(at: SystemClock.now()) == .failing {
+            throw .notAccepted(
+                "\(ClusterError.unreachableDatacenter). This request needs the primary, \(position.primary)")
+        }
         return (position.primary, point)
     }
 
@@ -173,7 +177,7 @@ extension DatacenterLinks {
     func awaitCopy() async {
         let end: Instant = SystemClock.now() + .seconds(20)
         while SystemClock.now() < end, !Task.isCancelled, self.copyStatus?.state ?? .held != .held {
-            if await self.sharing.follower.check(over: self, until: end) { return }
+            if await self.sharing.follower.check(over: self, until: end) == true { return }
             try? await Task.sleep(nanoseconds: 100_000_000)
         }
     }
@@ -206,7 +210,8 @@ extension DatacenterLinks {
         let before: Membership = try await self.read()
         var trial: Membership = before
         try trial.promote()
-        let isCurrent: Bool = await self.sharing.follower.check(over: self, until: SystemClock.now() + .seconds(10))
+        let isCurrent: Bool =
+            await self.sharing.follower.check(over: self, until: SystemClock.now() + .seconds(10)) == true
         // A member that was removed a moment ago must not stay.
         let roster: Membership.Roster? = isCurrent ? try? await self.contact(before.primary).freshRoster() : nil
         guard isForced || roster != nil && before.successor == nil else {
@@ -225,5 +230,12 @@ extension DatacenterLinks {
             try membership.promote()
         }
         self.logger.notice("this datacenter is now the primary")
+        // A write that the old primary confirms from now on would be lost.
+        let end: Instant = SystemClock.now() + .seconds(10)
+        while let name = before.primary?.name, roster != nil, SystemClock.now() < end, !Task.isCancelled,
+            self.known?.contacts[name]?.reach.best?.holdsCopy != true
+        {
+            try? await Task.sleep(nanoseconds: 100_000_000)
+        }
     }
 }

@@ -15,6 +15,9 @@ extension DatacenterLinks: DatacenterAPI {
     public var statuses: [DatacenterStatus] {
         var own = DatacenterStatus(self.name, .local, isPrimary: self.known?.membership.primary == nil)
         (own.servers, own.copy) = (self.ports.ownServers, self.copyStatus)
+        if self.ports.currentView?.knownLeader == false {
+            own.lastError = "there is no leader, so the copy and the number of living servers stand still"
+        }
         return [own] + self.farStatuses
     }
 
@@ -24,7 +27,11 @@ extension DatacenterLinks: DatacenterAPI {
             var status = DatacenterStatus(
                 link.name, link.isSuspended ? .suspended : reach.state(at: now), isPrimary: link.isPrimary)
             // Only the stored addresses outlast a restart.
-            let alive: [String] = reach.best?.own.servers.filter(\.isAlive).map(\.id) ?? []
+            let alive: [String] = (reach.best?.own.servers ?? []).filter { server in
+                // Without a leader, that catalog does not change.
+                status.state == .leaderless && link.addresses.isEmpty
+                    ? reach.usable.contains(server.address) : server.isAlive
+            }.map(\.id)
             status.servers = link.servers.map {
                 DatacenterStatus.Server(name: $0.name, id: $0.id, address: $0.address, isAlive: alive.contains($0.id))
             }
@@ -35,6 +42,10 @@ extension DatacenterLinks: DatacenterAPI {
                 ? "only a restored backup had this link: serai datacenter resume \(link.name) opens it" : reach.failure
             if let there = reach.best.flatMap({ AccessMode(rawValue: $0.access) }), there != self.access {
                 status.warnings = ["\(link.name) has \(there.words), but \(self.name) has \(self.access.words)"]
+            }
+            if reach.best?.holdsCopy == true {
+                status.warnings.append(
+                    "its copy is held, so it gets no revocations: run serai datacenter accept in \(link.name)")
             }
             contact.reportViews(in: &status)
             return status

@@ -98,6 +98,7 @@ public final class DatacenterLinks: Sendable {
     /// Runs until cancelled. Without links it only waits for the first one.
     public func run() async {
         var failing: Set<String> = []
+        var targets = FailoverTargets()
         while !Task.isCancelled {
             // The wait must not keep an old state in memory.
             let idle: (watch: [WatchKey], index: LogIndex)? = self.ports.currentView?.reading { registry in
@@ -109,6 +110,7 @@ public final class DatacenterLinks: Sendable {
             let contacts: [Contact] = self.contacts
             for contact in contacts { contact.adjustProbes() }
             self.sharing.service.forget(unusedFor: contacts.isEmpty ? .zero : .seconds(120))
+            if !contacts.isEmpty { targets.follow(at: self) }
             failing = self.logChanges(since: failing)
             do throws(ClusterError) {
                 if self.ports.isLeader { try await self.record() }

@@ -40,6 +40,8 @@ struct ProbeResponse: Codable, Sendable {
     var storedPins: [String]
     var rosterVersion: UInt64
     var roster: Membership.Roster?
+    /// True while its copy waits for an operator. It takes no shared writes then.
+    var holdsCopy: Bool?
 }
 
 struct JoinRequest: Codable, Sendable {

@@ -13,8 +13,8 @@ public final class CopyFollower: Sendable {
         var confirmed: Instant?
         var failure: String = ""
         /// The check that has not asked the primary yet, and the one before it.
-        var nextCheck: Task<Bool, Never>?
-        var lastCheck: Task<Bool, Never>?
+        var nextCheck: Task<Bool?, Never>?
+        var lastCheck: Task<Bool?, Never>?
         var waiting: Int = 0
     }
 
@@ -186,18 +186,20 @@ public final class CopyFollower: Sendable {
 
     // MARK: - Each server
 
-    /// Callers share one request, but never one that was sent before they came. Nil if too many wait.
+    /// Callers share one request, but never one that was sent before they came. Nil as for `check`, or if too many wait.
     public func catchUp(over link: any PrimaryLink) async -> Bool? {
         let end: Instant = self.surroundings.now() + Self.checkTime
-        let check: Task<Bool, Never>? = self.state.withLock { state in
+        let check: Task<Bool?, Never>? = self.state.withLock { state in
             guard state.waiting < Self.waitingMax else { return nil }
             state.waiting += 1
             if let next = state.nextCheck { return next }
-            let next: Task<Bool, Never> = Task.detached(executorPreference: self.surroundings.executor) {
+            let next: Task<Bool?, Never> = Task.detached(executorPreference: self.surroundings.executor) {
                 [earlier = state.lastCheck] in
-                _ = await earlier?.value
+                let before: Bool?? = await earlier?.value
                 self.state.withLock { $0.nextCheck = nil }
-                return await self.check(over: link, until: end)
+                // The earlier check may have used up the time. Then the copy still lags as it has found.
+                let result: Bool? = await self.check(over: link, until: end)
+                return result == false && before == .some(nil) && self.surroundings.now() >= end ? nil : result
             }
             (state.nextCheck, state.lastCheck) = (next, next)
             return next
@@ -207,8 +209,8 @@ public final class CopyFollower: Sendable {
         return await check.value
     }
 
-    /// Returns whether this server's copy has reached the primary's present point in time.
-    public func check(over link: any PrimaryLink, until end: Instant) async -> Bool {
+    /// Returns whether this server's copy has reached the primary's present point in time. Nil if it is still on its way there.
+    public func check(over link: any PrimaryLink, until end: Instant) async -> Bool? {
         let asked: Instant = self.surroundings.now()
         guard let before = self.position, before.phase != .held, asked < end else { return false }
         let page: CopyPage
@@ -224,7 +226,7 @@ public final class CopyFollower: Sendable {
         }
         guard page.knowsBase else { return false }
         await self.wait(end.since(self.surroundings.now())) { isReached($0) || $0?.phase ?? .held == .held }
-        guard isReached(self.position) else { return false }
+        guard isReached(self.position) else { return self.position?.phase == .following ? nil : false }
         self.state.withLock { ($0.confirmed, $0.failure) = (max(asked, $0.confirmed ?? asked), "") }
         return true
     }
@@ -238,7 +240,7 @@ public final class CopyFollower: Sendable {
                 await self.wait(.seconds(600)) { $0 != nil }
                 (logged, lastFine) = (.current, self.surroundings.now())
             }
-            if await self.check(over: link, until: self.surroundings.now() + .seconds(5)) {
+            if await self.check(over: link, until: self.surroundings.now() + .seconds(5)) == true {
                 lastFine = self.surroundings.now()
             }
             if let status, status.state != logged,

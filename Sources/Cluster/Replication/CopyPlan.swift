@@ -79,7 +79,9 @@ public struct CopyPlan: Sendable {
         func records(_ documents: [Document]) -> CopyPreview.Records { .init(documents.tokensLast, name: \.label) }
         return CopyPreview(
             primary: primary, point: self.head?.point.description ?? "", added: records(self.added),
-            changed: records(self.changed), removed: records(self.removed))
+            changed: .init(self.changed.tokensLast) {
+                $0.label(replacing: self.state.document($0.kind, namedExactly: $0.name).value)
+            }, removed: records(self.removed))
     }
 
     /// The difference as row streams. There is at least one.

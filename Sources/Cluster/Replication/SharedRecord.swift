@@ -46,7 +46,7 @@ public struct SharedRecord: Codable, Sendable, Equatable {
             self.secret = try? secrets.openKey(sealed, ofCertificate: document.name)
         case MeshAuthorityState.kind where document.name == MeshAuthorityState.name:
             do { body = try MeshAuthorityState(json: body).sharedPart } catch { throw .refused(.failed, "\(error)") }
-        default: self.alias = document.alias
+        default: self.alias = document.alias.isEmpty ? nil : document.alias
         }
         self.body = String(decoding: body, as: UTF8.self)
     }
@@ -91,6 +91,21 @@ extension Document {
 
     /// True for the token of a login in this cluster.
     var endsWithMethod: Bool { self.kind == AccessToken.kind && self.hasField(Self.methodMark) }
+
+    /// The label, with the sources that differ if this has intentions.
+    func label(replacing old: Document?) -> String {
+        guard let old, self.kind == "service-intentions" else { return self.label }
+        func sources(_ document: Document) -> Set<String> {
+            let all: [JSONValue] = (try? JSONValue.parse(document.body))?.fields["Sources"]?.elements ?? []
+            return Set(all.map { "\($0.fields["Name"]?.text ?? "") (\($0.fields["Action"]?.text ?? "by request"))" })
+        }
+        let (before, after): (Set<String>, Set<String>) = (sources(old), sources(self))
+        let changes: [String] =
+            before.subtracting(after).sorted().map { "loses \($0)" }
+            + after.subtracting(before).sorted().map { "gains \($0)" }
+        let more: [String] = changes.count > 20 ? ["and \(changes.count - 20) more"] : []
+        return ([self.label] + changes.prefix(20) + more).joined(separator: ", ").printable
+    }
 
     /// Names a shared document for an operator.
     var label: String {

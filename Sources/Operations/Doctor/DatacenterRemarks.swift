@@ -39,15 +39,17 @@ extension [DatacenterStatus] {
         if let own = self.first, let copy = own.copy,
             copy.state == .held || copy.state == .behind && !copy.reason.isEmpty
         {
+            let canAccept: Bool =
+                copy.state == .held && self.contains { $0.isPrimary && ($0.state == .active || $0.state == .local) }
             findings.append(
                 Finding(
                     "datacenter-copy", .warning, subjects: [own.name],
                     summary:
                         "Changes of tokens and config entries do not arrive from the primary, revocations included: \(copy.reason.printable).",
-                    remedy: copy.state == .held
+                    remedy: canAccept
                         ? "Accept the primary's records if they are right. If those here are, run serai datacenter promote -force."
-                        : "Repair the link to the primary. If that is lost, run serai datacenter promote -force in one secondary.",
-                    command: copy.state == .held ? "serai datacenter accept -dry-run" : "serai datacenter list"))
+                        : "Repair the link to the primary. If that is lost, promote one secondary, and accept it in the others.",
+                    command: canAccept ? "serai datacenter accept -dry-run" : "serai datacenter list"))
         }
         return Remarks(findings: findings)
     }

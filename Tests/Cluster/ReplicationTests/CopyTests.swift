@@ -210,6 +210,16 @@ struct CopyTests {
         }
     }
 
+    @Test func aPreviewNamesTheIntentionsThatAnEntryLoses() throws {
+        var pair = try Pair(.replacing) {
+            try $0.put("service-intentions", "db", #"{"Sources":[{"Name":"a","Action":"deny"}]}"#)
+        }
+        try pair.primary.put("service-intentions", "db", #"{"Sources":[{"Name":"b","Action":"allow"}]}"#)
+        var plan = CopyPlan(for: pair.secondary.state, pair.secondary.secrets)
+        _ = try pair.prepare { try? plan.add($0) }
+        #expect(plan.preview(of: "dc1").changed.first == ["service-intentions/db, loses a (deny), gains b (allow)"])
+    }
+
     @Test func allConfigEntriesAreSharedButTheExports() {
         #expect(ConfigEntry.Kind.allCases.filter { !Registry.sharedKinds.contains($0.rawValue) } == [.exportedServices])
         #expect(

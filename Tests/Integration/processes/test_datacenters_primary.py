@@ -76,7 +76,7 @@ def test_a_join_replaces_own_records_only_when_told_to(folder):
         (former,) = secondary.any_server().data.glob("before-replacement/*.snap")
         secondary.expect(LINK_WARNINGS)
         agent.serai("datacenter", "leave")
-        agent.put("/v1/snapshot", former.read_bytes())
+        assert agent.ask("/v1/snapshot", "PUT", former.read_bytes()).ok
         eventually(lambda: secondary.knows(own))
 
 
@@ -120,6 +120,7 @@ def test_the_copy_is_held_when_the_primary_has_lost_its_past(pair, folder, fate)
     eventually(lambda: server.logged("config entries is held"))
     assert [gauge(server, f"serai.datacenter.copy.{name}") for name in ("current", "held")] == [0, 1]
     doctor.finds(agent, "datacenter-copy", "dc2", Command="accept")
+    eventually(lambda: "accept in dc2" in str(primary.links()["dc2"]["Warnings"]))
     assert not agent.get("/v1/acl/replication")["Running"]
     preview = json.loads(agent.serai("datacenter", "accept", "-dry-run", "-format=json").stdout)
     assert "service-intentions/db" in preview["Removed"]["First"]
@@ -130,6 +131,7 @@ def test_the_copy_is_held_when_the_primary_has_lost_its_past(pair, folder, fate)
 
     assert f"removed: token {kept.accessor}" in accept(secondary, primary)
     assert not secondary.knows(kept)
+    assert "0 removed, 0 changed, 0 added" in agent.serai("datacenter", "accept", "-dry-run").stdout
 
 
 def test_a_new_leader_of_the_primary_needs_no_consent(large_primary):
@@ -148,6 +150,7 @@ def test_a_primary_retires(three):
     token = first.token(LINKING)
     first.agent().put(intention("web", "last"), ALLOW)
     second.agent().serai("datacenter", "promote", token=token)
+    assert "dc2 was promoted" in first.agent().ask(intention("web", "late"), "PUT", ALLOW).text
     second.copy_is(None)
     assert "web>last" in second.records()
     for other in (first, third):

@@ -203,6 +203,7 @@ def test_entries_and_policies_for_the_secondary_return_to_the_primary(node, pair
     token = shared_token(f'acl = "write"\nservice "{node}" {{ policy = "write" }}', *pair)
     node.put("/v1/config?dc=dc2", {"Kind": "service-defaults", "Name": node.name}, token=token)
     node.put("/v1/acl/policy?dc=dc2", {"Name": node.name}, token=token)
+    node.put("/v1/config?dc=nowhere", {"Kind": "service-defaults", "Name": node.name}, token=token)
     for path in (f"/v1/config/service-defaults/{node}", f"/v1/acl/policy/name/{node}"):
         assert far.agent().ask(path).ok and node.ask(path).ok
 

@@ -6,7 +6,7 @@ import signal
 
 import pytest
 from datacenters import LINK_WARNINGS, NO_PATH, OPERATOR, UNREACHABLE, Datacenter, running
-from harness import Token, eventually
+from harness import Token, eventually, stays
 from harness.names import NO_SUCH_NAME, SERVER_FAILURE
 
 CATALOG = 'node_prefix "" { policy = "read" }\nservice_prefix "" { policy = "read" }'
@@ -138,17 +138,23 @@ def test_dns_executes_a_query_of_the_other_datacenter(node, shown, pair):
 
 
 def test_rows_outlast_silence_but_not_the_link(folder):
-    with running(Datacenter(folder, 1, agents=1), Datacenter(folder, 2)) as (home, far):
+    # The shared pair still has its addresses.
+    with running(Datacenter(folder, 3, name="dc1", agents=1), Datacenter(folder, 4, name="dc2")) as (home, far):
         for cluster in (home, far):
             cluster.expect(LINK_WARNINGS, r"\[WARN\].*has no link")
         link(home, far)
         agent, there = home.agent(), far.any_server()
         assert agent.dig("web.service.dc2.consul") == [LAN]
+        register(far, "spare")
+        agent.post("/v1/query", {"Name": "never-asked", "Service": {"Service": "spare", "Failover": {"NearestN": 1}}})
+        # Servers look for new queries once a second.
+        stays(lambda: home.asks(far), lambda answer: answer.ok, seconds=3)
         there.send(signal.SIGSTOP)
         try:
             home.sees(far, "failing")
             for node in home.nodes:
                 assert node.dig("web.service.dc2.consul") == node.dig("any-web.query.consul") == [LAN]
+                assert node.dig("never-asked.query.consul") == [LAN]
                 assert node.get(health("web")) and node.get(health("web", "cached"))
                 assert node.get(health("web", "stale&near=_agent"))
                 assert node.get("/v1/query/any-web/execute")["LastContact"] > 10**9

@@ -18,7 +18,7 @@ public final class Route: Sendable {
     /// What a route is about.
     public enum Subject: Sendable {
         case key, session, service, node, query, event, intention, `operator`, status
-        /// Writes ignore `?dc` in a cluster that has never had a link, because Consul sends them to the primary.
+        /// Writes ignore an unknown `?dc`, because Consul sends them to the primary.
         case config
         /// The node that is asked. Everyone may use these routes until the node has reached its first server.
         case agent

@@ -15,7 +15,7 @@ struct DatacenterAccept: AsyncParsableCommand {
             Exit status: 0 when the copy is complete, 2 if it is still under way, 1 for an error.
             """)
     @Flag(name: .customLong("dry-run"), help: "Only show the difference.") var isDry: Bool = false
-    @Flag(name: .customLong("yes"), help: "Do not ask.") var isAgreed: Bool = false
+    @Flag(name: .customLong("force"), help: "Don't ask for confirmation.") var isAgreed: Bool = false
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
     func run() async throws {
@@ -62,7 +62,7 @@ struct DatacenterPromote: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
     func run() async throws {
-        Progress.note("Fetching the primary's last changes. This takes up to 10 s.")
+        Progress.note("Fetching the primary's last changes, and telling it. This takes up to 30 s.")
         let list: [DatacenterStatus] = try await self.api.client().changeLinks(
             .PUT, self.force ? "promote?force" : "promote", failing: "Error promoting"
         ).decoded([DatacenterStatus].self)
