@@ -12,7 +12,7 @@ public struct CatalogPlan: Sendable {
         /// Consul has the agent, or the node has none.
         case consul
         case serai
-        /// A machine is moving, and the two sides don't agree yet. Nothing is written.
+        /// A machine is moving, and the two sides don't agree yet. Nothing is copied.
         case undecided
     }
 
@@ -84,7 +84,7 @@ public struct CatalogPlan: Sendable {
             switch owner {
             case .consul: self.mirror(theirs, over: node, datacenter: datacenter)
             case .serai: self.push(node, over: theirs, id: theirs?.row.id ?? member?.id, tags: before.tags)
-            case .undecided: break
+            case .undecided: if let node { self.keepClaimable(node) }
             }
         }
     }
@@ -128,6 +128,16 @@ public struct CatalogPlan: Sendable {
         self.copy(commands, to: name, node)
         guard theirs.gossipCheck != nil, let lease = theirs.checks[ConsulNode.key(Self.leaseCheck)] else { return }
         self.pushes.append([Self.deregistration(name, "CheckID", lease.id, lease.modifyIndex)])
+    }
+
+    /// A moving agent's lease may arrive before its registration. The leader then adds an agent's check to the mirrored node,
+    /// and with that check no agent could take the node over.
+    private mutating func keepClaimable(_ node: Node) {
+        let checks: [String] = [Self.gossipCheck, Registry.agentCheckID]
+        guard NodeID(uuid: node.id) == nil, checks.allSatisfy({ self.serai.check($0, onNode: node.name) != nil }) else {
+            return
+        }
+        self.copy([Self.removal(node.name) { $0.checkID = Registry.agentCheckID }], to: node.name, node)
     }
 
     private static func removal(_ node: String, _ fill: (inout LogDeregister) -> Void) -> LogCommand {

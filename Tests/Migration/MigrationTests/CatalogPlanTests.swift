@@ -114,6 +114,18 @@ struct CatalogPlanTests {
         }
     }
 
+    @Test func aLeaseThatComesBeforeTheRegistrationDoesNotLockTheAgentOut() throws {
+        let consul = try self.consul(["serfHealth"])
+        var alive = LogCommand()
+        (alive.register.node.name, alive.register.skipNodeUpdate) = ("m", true)
+        alive.register.checks = [.with { ($0.id, $0.name, $0.status) = (Registry.agentCheckID, "n", "passing") }]
+        let copied = self.mirrored(self.plan(consul, Registry(), hasMoved: false), over: Registry())
+        let locked = self.applying([alive], to: copied)
+        #expect(locked.checks(onNode: "m").value.count == 2)
+        let freed = self.mirrored(self.plan(consul, locked, hasMoved: true), over: locked)
+        #expect(freed.checks(onNode: "m").value.map(\.id) == ["consulSerfHealth"])
+    }
+
     @Test func aMachineThatHasReturnedLosesItsLeaseOnBothSides() throws {
         let plan = self.plan(
             try self.consul(["serfHealth", "seraiHealth"]), self.moved(), hasMoved: false, returned: true)
