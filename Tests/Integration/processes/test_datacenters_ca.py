@@ -3,6 +3,7 @@
 
 import uuid
 
+import advice
 import doctor
 from conftest import new_folder
 from datacenters import LINK_WARNINGS, OPERATOR, Datacenter, running, shared_token
@@ -93,8 +94,8 @@ def test_a_primary_that_cannot_sign_is_reported_and_cached_leaves_follow_later(f
         own = roots(far)
         far.join(home)
         token = shared_token(SERVICES, home, far)
-        doctor.finds(far.agent(), "mesh-ca-behind", Summary="path length")
-        assert "path length" in far.agent().serai("connect", "status", check=False).stdout
+        finding = doctor.finds(far.agent(), "mesh-ca-behind", Summary="path length")
+        assert "path length" in advice.follow(far, far.agent(), finding, token=far.token('operator = "read"'))
         assert is_trusted(leaf(far, token, "web"), own[1])
 
         give_intermediate(1)
