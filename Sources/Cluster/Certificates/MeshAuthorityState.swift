@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Units
 
 /// The mesh's CA as the cluster stores it: one document that is always replaced as a whole. The cluster's key encrypts
 /// the private keys in it, so logs, snapshots and backups contain only ciphertext.
@@ -75,7 +76,10 @@ public struct MeshAuthorityState: Sendable, Equatable, Codable {
     static func sorted(_ value: some Encodable) -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
-        return (try? encoder.encode(value)).map { [UInt8]($0) } ?? []
+        let data: Data? = try? encoder.encode(value)
+        // Only a number that is not finite can't be encoded, and there is none. Empty bytes would erase the CA.
+        invariant(data != nil, "a \(type(of: value)) can't be encoded")
+        return [UInt8](data ?? Data())
     }
 
     public init(json: [UInt8]) throws(CertificatesError) {

@@ -109,7 +109,7 @@ extension DNSServer {
         job.asker.oldest = job.rules.allowsStale ? job.rules.maximumStaleness : nil
         let view: ReadView = try await self.view(of: server, by: job.rules)
         var beginning = self.begin(job, view)
-        // Each alias may lead to another datacenter. One that can't be reached leaves the draft as it is.
+        // A CNAME's target may be in another datacenter. If that can't be reached, the draft stays as it is.
         for _ in 0...ResponderWork.maximumDepth {
             guard case .draft(let draft) = beginning, let need = draft.need else { break }
             if case .response(let datacenter) = need {

@@ -61,7 +61,14 @@ public struct RestoreComparison {
             ageSeconds: (self.now - min(self.now, time)) / 1_000_000_000,
             differences: differences.filter { $0 != Difference(kind: $0.kind) },
             unreadable: self.unreadable(tokens: oldTokens.filter { $0.secret == nil }.map(\.name)), ownToken: ownToken,
-            meshCA: root == nil || root == oldRoot ? .kept : oldRoot == nil ? .new : .replaced)
+            meshCA: root == nil || root == oldRoot ? .kept : oldRoot == nil ? .new : .replaced,
+            otherDatacenter: Self.origin(of: self.backup, unless: datacenter))
+    }
+
+    /// The datacenter of a backup's servers. Nil if it is `own`, or if the backup's catalog has no server.
+    public static func origin(of backup: Registry, unless own: String) -> String? {
+        let names: [String] = backup.instances(ofService: "consul").value.map { $0.node.datacenter }
+        return names.contains(own) ? nil : names.first(where: { !$0.isEmpty })
     }
 
     // MARK: - Differences

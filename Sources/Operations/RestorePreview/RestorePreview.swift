@@ -12,6 +12,8 @@ public struct RestorePreview: Sendable, Equatable, Codable {
     public var meshCA: MeshCA
     /// The report of the import. Only a backup of Consul has one.
     public var imported: ImportReport?
+    /// The datacenter of the backup. Nil if it is this one, or unknown.
+    public var otherDatacenter: String?
 
     public struct Difference: Sendable, Equatable, Codable {
         /// The kind, in the plural, such as `keys`.
@@ -93,5 +95,6 @@ public struct RestorePreview: Sendable, Equatable, Codable {
         case ownToken = "OwnToken"
         case meshCA = "MeshCA"
         case imported = "Import"
+        case otherDatacenter = "OtherDatacenter"
     }
 }

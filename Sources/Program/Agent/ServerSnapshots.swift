@@ -35,6 +35,9 @@ struct ServerSnapshots: SnapshotAPI {
         var former: String = ""
         try await self.server.restore { () async throws(ClusterError) in
             let (backup, floor) = try await self.open(archive)
+            if let origin = RestoreComparison.origin(of: backup.state, unless: self.server.identity.datacenter) {
+                self.logger.warning("the backup is from another datacenter", metadata: ["from": "\(origin)"])
+            }
             for note in backup.imported?.leftOut ?? [] {
                 self.logger.warning(
                     "the restore leaves out a part of Consul's backup",

@@ -7,6 +7,8 @@ import doctor
 import pytest
 from datacenters import KEYS, LINK_WARNINGS, OPERATOR, Datacenter, gauge, intention, running
 from harness import Cluster, Setting, eventually, run, stays
+from logins import login
+from workloads import Signer
 
 LINKING = 'operator = "write"\nacl = "write"'
 ALLOW = {"Action": "allow"}
@@ -141,6 +143,40 @@ def test_a_new_leader_of_the_primary_needs_no_consent(large_primary):
     primary.leader().delete(f"/v1/acl/token/{revoked.accessor}")
     eventually(lambda: not secondary.knows(revoked))
     assert secondary.knows(eventually(secondary.token))
+
+
+def test_an_auth_method_is_not_deleted_while_its_tokens_would_stay(pair, folder):
+    first, second = pair
+    agent, signer, path = first.agent(), Signer(folder), "/v1/acl/auth-method/jobs"
+    config = {"JWTValidationPubKeys": [signer.pem], "BoundAudiences": ["consul.io"]}
+    method = {"Name": "jobs", "Type": "jwt", "Config": config}
+    agent.put("/v1/acl/auth-method", {**method, "TokenLocality": "global"})
+    agent.put("/v1/acl/binding-rule", {"AuthMethod": "jobs", "BindType": "service", "BindName": "web"})
+    accessor = login(agent, "jobs", signer.workload()).json()["AccessorID"]
+    second.agrees_with(first)
+    second.agent().put("/v1/acl/auth-method", method)
+    second.agent().delete(f"{path}?tokens=keep")
+
+    second.agent().serai("datacenter", "promote")
+    first.copy_is("held")
+    assert agent.ask(path, "DELETE").status == 409
+    accept(first, second)
+    refused = agent.ask(path, "DELETE")
+    assert refused.status == 409 and accessor in refused.text, refused
+    assert agent.ask(path).ok and all(accessor in one.records() for one in pair)
+    agent.delete(f"/v1/acl/token/{accessor}")
+    first.agrees_with(second)
+    agent.delete(path)
+    assert agent.get("/v1/acl/auth-methods") == []
+
+
+def test_the_preview_of_a_restore_names_another_datacenter(pair, folder):
+    first, second = pair
+    eventually(lambda: first.agent().get("/v1/catalog/service/consul"))
+    first.agent().serai("snapshot", "save", folder / "backup")
+    command = ("snapshot", "restore", "-dry-run", folder / "backup")
+    assert "another datacenter" not in first.agent().serai(*command).stdout
+    assert "from another datacenter, dc1" in second.agent().serai(*command).stdout
 
 
 def test_a_primary_retires(three):

@@ -18,7 +18,7 @@ public protocol PrimaryLink: AnyObject, Sendable {
         -> [UInt8]
 }
 
-/// What a server offers about its links to other datacenters.
+/// Reads, changes and uses the links of a server to other datacenters.
 public protocol DatacenterAPI: FarCatalogs, PrimaryLink {
     /// The own datacenter, then the others by their round trip. It needs no leader, and asks nobody.
     var statuses: [DatacenterStatus] { get }

@@ -85,14 +85,32 @@ struct AuthMethodHandlers {
     func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let name = request.restText
         if name.isEmpty { throw APIError(400, "Missing auth method name") }
-        let response: APIResponse = try await api.delete(AuthMethod.kind, AuthMethod.id(of: name), request)
-        guard let registry = try api.server.currentView?.registry, registry.hasLinksDocument else { return response }
-        let left: Int = registry.accessTokens().value.count {
-            $0.methodIndex == nil && AuthMethod.id(of: $0.method) == AuthMethod.id(of: name)
+        let id: String = AuthMethod.id(of: name)
+        if request.query["tokens"] != "keep" {
+            let registry: Registry = try await api.view(.default).registry
+            try Self.demandNoCopiedTokens(of: id, in: registry, api)
         }
-        let text: String =
-            "\(left) copied tokens of a method with this name stay valid: GET /v1/acl/tokens?authmethod= lists them"
-        return api.warning(left == 0 ? [] : [text], "an auth method was deleted", ("method", name), response)
+        return try await api.delete(AuthMethod.kind, id, request)
+    }
+
+    /// A global token ends with its method only while the datacenter of its login is the primary. A copied token
+    /// has only the method's name, so it may also be from another datacenter's method.
+    private static func demandNoCopiedTokens(of id: String, in registry: Registry, _ api: HTTPAPI) throws(APIError) {
+        guard registry.hasLinksDocument else { return }
+        // A former primary has a copy status as soon as it hears of the promotion.
+        let isSecondary: Bool = registry.primaryDatacenter != nil || api.datacenters?.copyStatus != nil
+        let left: [AccessToken] = registry.accessTokens().value.filter { token in
+            !token.isLocal && (isSecondary || token.methodIndex == nil) && AuthMethod.id(of: token.method) == id
+        }
+        if left.isEmpty { return }
+        let shown: String = left.prefix(10).map { $0.id }.joined(separator: ", ")
+        let text: String = """
+            Nothing was deleted, because global tokens of an auth method with this name would stay valid \
+            (\(left.count) in all): \(shown). Delete them first with serai acl token delete. \
+            GET /v1/acl/tokens?authmethod=\(id) lists them. If they should stay, or are from another \
+            datacenter's method, send DELETE /v1/acl/auth-method/\(id)?tokens=keep
+            """
+        throw APIError(409, text)
     }
 }
 

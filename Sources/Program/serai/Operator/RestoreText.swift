@@ -81,6 +81,11 @@ enum RestoreText {
                     + "bootstrap.")
         }
         if preview.imported != nil { lines.append(ImportText.secrets) }
+        if let origin = preview.otherDatacenter {
+            lines.append(
+                "Warning: the backup is from another datacenter, \(Output.harmless(origin, atMost: 64)). "
+                    + "Check -datacenter and -http-addr.")
+        }
         return lines
     }
 }

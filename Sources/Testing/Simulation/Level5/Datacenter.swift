@@ -29,7 +29,7 @@ final class Datacenter: @unchecked Sendable {
     var position: CopyPosition? { CopyPosition(in: self.state) }
     var servers: [SimulatedServer] { self.world.nodes.compactMap { ($0 as? ReplicaNode)?.server } }
 
-    /// Nobody waits for the result, because the log shows it.
+    /// Returns at once. The committed entries show later whether the command took effect.
     func propose(_ command: LogCommand) {
         let server: SimulatedServer? = self.all.random.pick(self.servers)
         server?.propose(command, identity: "operator", timeout: .seconds(2), number: nil, by: nil) { _ in }
