@@ -26,9 +26,9 @@ public struct ConsulNode: Sendable, Equatable {
 
     /// The row for Serai's catalog. An agent without `node:write` can't store its metadata, but Serai's must be let in.
     public var markedRow: Node {
-        guard self.gossipCheck != nil, self.row.meta[NameHolder.markOfAgents] == nil else { return self.row }
+        guard self.gossipCheck != nil, self.row.meta[Registry.markOfAgents] == nil else { return self.row }
         var row: Node = self.row
-        row.meta = StringMap(row.meta.dictionary.merging([NameHolder.markOfAgents: ""]) { $1 })
+        row.meta = StringMap(row.meta.dictionary.merging([Registry.markOfAgents: ""]) { $1 })
         return row
     }
 

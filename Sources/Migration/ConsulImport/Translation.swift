@@ -132,7 +132,8 @@ public struct Translation: Sendable {
                 let name: String = "\(node.row.name)/\(service.id)"
                 let proxy: JSONValue = (try? JSONValue.parse(service.proxyJSON)) ?? .null
                 if service.kind == "mesh-gateway" {
-                    self.report.remarks.add("Mesh gateways, which get no configuration from Serai", name)
+                    self.report.remarks.add(
+                        "Mesh gateways, which reach only datacenters that are linked to Serai", name)
                 }
                 if proxy[field: "Upstreams"].elements.contains(where: { !$0.text("DestinationPeer").isEmpty }) {
                     self.report.remarks.add("Proxies with an upstream in a peer, which Serai can't reach", name)
@@ -194,7 +195,7 @@ extension Translation {
         let hasMoved: Bool = node.checks[ConsulNode.key(ConsulNode.leaseCheckID)] != nil
         // With the mark, any agent could take a node that was registered by hand.
         if node.gossipCheck == nil, !hasMoved {
-            row.meta = StringMap(row.meta.dictionary.filter { $0.key != NameHolder.markOfAgents })
+            row.meta = StringMap(row.meta.dictionary.filter { $0.key != Registry.markOfAgents })
         }
         if !keepsID || hasMoved || registry.node(withID: row.id).value != nil { row.id = "" }
         if !self.target.datacenter.isEmpty, row.datacenter != self.target.datacenter {

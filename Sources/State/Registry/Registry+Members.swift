@@ -3,6 +3,8 @@ import Units
 extension Registry {
     /// The check that has the status of Consul's `serfHealth` in Serai. Serai would let a check with that name expire.
     public static let gossipCheckID: String = "consulSerfHealth"
+    /// Consul gives this key to the metadata of each node that has an agent.
+    public static let markOfAgents: String = "consul-network-segment"
 
     /// The nodes with an agent of Serai or, during a migration, of Consul. Nodes without an agent cost no time.
     public func members() -> [(node: Node, isAlive: Bool, runsConsul: Bool)] {

@@ -14,7 +14,11 @@ extension Registry {
     /// with neither an id nor the check was registered by hand. An agent that has the same name says nothing about it.
     func isMisjudged(_ id: String, aliveNode node: String) -> Bool {
         if let check = self.check(id, onNode: node) { return check.status != .passing }
-        return self.node(named: node).value?.id.isEmpty == false
+        guard let row = self.node(named: node).value else { return false }
+        // The agent's lease may arrive before it takes over its node from Consul. The check would then lock it out.
+        let awaitsAgent: Bool =
+            NodeID(uuid: row.id) == nil && row.meta[Self.markOfAgents] != nil && self.indexOffset > 0
+        return !row.id.isEmpty && !awaitsAgent
     }
 
     func hasSession(_ id: String) -> Bool { self.session(id).value != nil }

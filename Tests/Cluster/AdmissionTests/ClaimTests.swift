@@ -276,7 +276,7 @@ private struct Trial {
 
     private func marked(_ name: String) -> LogCommand {
         var command = World.registration(name, id: "", health: nil)
-        command.register.node.meta = [NameHolder.markOfAgents: ""]
+        command.register.node.meta = [Registry.markOfAgents: ""]
         return command
     }
 

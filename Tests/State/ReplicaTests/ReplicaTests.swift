@@ -264,6 +264,38 @@ import Units
         #expect(cluster.leaderRegistry.checks(onNode: "shop").value.isEmpty)
     }
 
+    @Test(arguments: [false, true]) func aNodeFromConsulGetsNoCheckFromALease(isImported: Bool) throws {
+        let cluster = ReplicaCluster(servers: 3)
+        cluster.electLeader()
+        cluster.run(milliseconds: 1000)
+        if isImported {
+            var (level, copy) = (LogCommand(), LogCommand())
+            level.setFeatureLevel.level = Registry.copiesLevel
+            copy.copy.indexFloor = 1_000_000
+            cluster.propose(level)
+            cluster.propose(copy)
+            try #require(cluster.leaderRegistry.indexOffset > 0)
+        }
+        let ids: [String: String] = [
+            "consul": "11111111-2222-3333-4444-555555555555", "unmarked": "21111111-2222-3333-4444-555555555555",
+            "moved": NodeID(71).uuid,
+        ]
+        let names: [String] = ids.keys.sorted()
+        for name in names {
+            var command = LogCommand()
+            command.register.node.name = name
+            command.register.node.id = ids[name] ?? ""
+            command.register.node.address = "10.0.0.1"
+            if name != "unmarked" { command.register.node.meta = [Registry.markOfAgents: ""] }
+            cluster.propose(command)
+            try #require(cluster.leaderRegistry.node(named: name).value != nil)
+        }
+        cluster.step(try #require(cluster.leader), .leasesHeld(names: names))
+        cluster.run(milliseconds: 2000)
+        let unchecked: [String] = names.filter { cluster.leaderRegistry.check("serfHealth", onNode: $0) == nil }
+        #expect(unchecked == (isImported ? ["consul"] : []))
+    }
+
     @Test func anAgentsNodeGetsItsHealthCheckFromItsLease() {
         let cluster = ReplicaCluster(servers: 1)
         cluster.electLeader()

@@ -32,11 +32,8 @@ public enum NameHolder: Sendable {
     /// A registration may have copied the mark. So the node must also have come from Consul, which always leaves an offset of
     /// the indexes. The rows of a backup keep their low indexes, and the mirror adds a check.
     private static func hadConsulAgent(_ node: Node, in registry: Registry) -> Bool {
-        guard node.meta[Self.markOfAgents] != nil, registry.indexOffset > 0 else { return false }
+        guard node.meta[Registry.markOfAgents] != nil, registry.indexOffset > 0 else { return false }
         return node.createIndex <= registry.highestImportedIndex
             || registry.check(Registry.gossipCheckID, onNode: node.name) != nil
     }
-
-    /// Consul gives this key to the metadata of each node that has an agent.
-    public static let markOfAgents: String = "consul-network-segment"
 }

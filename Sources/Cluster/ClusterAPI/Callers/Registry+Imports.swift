@@ -22,7 +22,7 @@ extension Registry {
         guard self.appliedIndex > .zero, self.hasDocuments else { return self }
         let highest: UInt64 = self.highestImportedIndex
         let isNeeded: Bool = self.allNodes().value.contains {
-            $0.createIndex > highest && $0.meta[NameHolder.markOfAgents] != nil && NodeID(uuid: $0.id) == nil
+            $0.createIndex > highest && $0.meta[Registry.markOfAgents] != nil && NodeID(uuid: $0.id) == nil
         }
         guard isNeeded else { return self }
         var state: Registry = self

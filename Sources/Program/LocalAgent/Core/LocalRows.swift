@@ -34,7 +34,7 @@ struct LocalNode: Sendable {
     /// - Parameter inherits: true if the rows of a node without an agent are those of this agent's predecessor.
     func isAnother(_ found: CatalogNode, inherits: Bool) -> Bool {
         if inherits, !found.checks.contains(where: { $0.id == Registry.agentCheckID }) { return false }
-        if found.node.id.isEmpty { return found.node.meta[NameHolder.markOfAgents] == nil }
+        if found.node.id.isEmpty { return found.node.meta[Registry.markOfAgents] == nil }
         return found.node.id.lowercased() != self.row.id.lowercased()
     }
 }
