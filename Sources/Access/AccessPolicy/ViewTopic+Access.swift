@@ -6,7 +6,7 @@ extension ViewTopic {
     /// the rights of their tokens.
     public var isOpenToAgents: Bool {
         switch self {
-        case .service, .node, .nodes, .services, .checks, .meshNames, .meshService: true
+        case .service, .node, .nodes, .services, .checks, .meshNames, .meshService, .meshGateways: true
         case .keys: false
         case .far(let topic, _): topic.crossesLinks
         case .documents(let kinds):

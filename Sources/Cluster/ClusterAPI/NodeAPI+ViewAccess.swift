@@ -14,7 +14,7 @@ extension NodeAPI {
             self.hasSpareRoom(for: topic) || caller.permits(.read(.service, name.description))
         case .node(let name): self.hasSpareRoom(for: topic) || caller.permits(.read(.node, name.description))
         // These are few. Keys have views only without access control.
-        case .nodes, .services, .checks, .documents, .meshNames, .keys, .far: true
+        case .nodes, .services, .checks, .documents, .meshNames, .meshGateways, .keys, .far: true
         }
     }
 }

@@ -31,6 +31,7 @@ extension ViewTopic {
         case .keys: "a list of keys"
         case .documents(let kinds): kinds.count == 1 ? "the \(kinds[0]) entries" : "the config entries of the mesh"
         case .far(let topic, let datacenter): "\(topic.text) in \(datacenter.prefix(256))"
+        case .meshGateways: "the mesh gateways"
         case .meshNames: "the names of the services in the mesh"
         case .meshService(let name): "the proxies of \(String(decoding: name.bytes.prefix(256), as: UTF8.self))"
         }

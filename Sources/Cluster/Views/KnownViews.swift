@@ -424,7 +424,7 @@ public struct KnownViews: Sendable {
             view.rows.registry.health(ofMeshService: name.description).value.isEmpty
                 && !view.rows.registry.hasTerminatingGateway(naming: name.description)
         case .keys: view.rows.registry.kvCount == 0
-        case .nodes, .services, .checks, .documents, .meshNames, .far: false
+        case .nodes, .services, .checks, .documents, .meshNames, .meshGateways, .far: false
         }
     }
 

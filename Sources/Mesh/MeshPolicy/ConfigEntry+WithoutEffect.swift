@@ -1,8 +1,6 @@
 import HCL
 
 extension ConfigEntry {
-    public static let noMeshGateways = "there are no mesh gateways, and services are called directly"
-
     /// The settings that are stored but never used, with a sentence for each. An error would break programs that write them, so
     /// the server and the command line show a warning.
     public var settingsWithoutEffect: [String] {

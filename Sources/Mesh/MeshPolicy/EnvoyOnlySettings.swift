@@ -35,6 +35,9 @@ public struct EnvoyOnlySettings: Sendable, Equatable {
             names.append("Config.\(key)")
         }
         if entry.isPermissive { names.append("MutualTLSMode") }
+        let upstreams: EntryFields = fields.object("UpstreamConfig")
+        let blocks: [EntryFields] = [fields, upstreams.object("Defaults")] + upstreams.list("Overrides")
+        if blocks.contains(where: { $0.meshGatewayMode ?? .direct != .direct }) { names.append("MeshGateway") }
         if fields.object("PrioritizeByLocality").text("Mode") == "failover" { names.append("PrioritizeByLocality") }
         self.ignored += names.map { "\($0) of \(place)" }
     }

@@ -280,7 +280,7 @@ extension ProxyConfig {
         }
         return switch name {
         case "envoy_dns_discovery_type": "gateways always use all addresses of a host name (STRICT_DNS)"
-        case "mesh_gateway": ConfigEntry.noMeshGateways
+        case "mesh_gateway": "write MeshGateway beside Config, not in it"
         default: Self.unknown
         }
     }

@@ -31,6 +31,10 @@ public struct ServiceSettings: Sendable, Equatable {
     public var upstreamDefaults = UpstreamSettings()
     /// By service name in lower case. The values already include the defaults.
     public var upstreams: [String: UpstreamSettings] = [:]
+    /// How callers in other datacenters reach this service, unless they have a mode of their own.
+    public var meshGatewayMode: MeshGatewayMode = .direct
+    /// The mode for this service's own calls.
+    public var upstreamGatewayMode: MeshGatewayMode?
     public var expose = ExposedPaths()
     /// Where the service runs outside of the catalog. Nil if its instances are in the catalog.
     public var destination: ExternalDestination?
@@ -78,6 +82,7 @@ public struct ServiceSettings: Sendable, Equatable {
         self.tracing = Tracing(config)
         self.tracingTexts.apply(written.values)
         self.proxyConfig = written.values
+        self.meshGatewayMode = fields.meshGatewayMode ?? .direct
         self.extensions = EnvoyExtension.all(in: fields, isShared: true)
         self.expose = ExposedPaths(fields.object("Expose"))
         self.redirection.apply(fields)
@@ -105,9 +110,12 @@ public struct ServiceSettings: Sendable, Equatable {
         }
         let upstreams = fields.object("UpstreamConfig")
         self.upstreamDefaults.apply(upstreams.object("Defaults"))
+        self.meshGatewayMode = fields.meshGatewayMode ?? self.meshGatewayMode
+        self.upstreamGatewayMode = upstreams.object("Defaults").meshGatewayMode ?? fields.meshGatewayMode
         for override in upstreams.list("Overrides") {
             var settings = self.upstreamDefaults
             settings.apply(override)
+            settings.meshGatewayMode = override.meshGatewayMode
             self.upstreams[override.text("Name").asciiLowercased] = settings
         }
     }

@@ -9,6 +9,8 @@ public struct UpstreamSettings: Sendable, Equatable {
     /// Nil for Envoy's defaults.
     public var passiveHealthCheck: PassiveHealthCheck?
     public var balancesConnections = false
+    /// Nil unless it was written for this one upstream.
+    public var meshGatewayMode: MeshGatewayMode?
 
     public init() {}
 

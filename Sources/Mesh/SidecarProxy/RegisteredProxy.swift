@@ -47,7 +47,7 @@ extension AgentService {
         }
         let wantsGateways: Bool =
             self.Proxy.map { $0.meshGateway.isWanted || $0.upstreams.contains { $0.meshGateway.isWanted } } ?? false
-        let gateways: [String] = wantsGateways ? ["MeshGateway.Mode has no effect: \(ConfigEntry.noMeshGateways)"] : []
+        let gateways: [String] = wantsGateways ? ["MeshGateway.Mode has no effect: only Envoy obeys it"] : []
         return gateways + sentences(self.Proxy?.config, of: .sidecar, at: "Config.")
             + (self.Proxy?.upstreams ?? []).flatMap {
                 sentences($0.config, of: .upstream, at: "Upstreams[\($0.destinationName)].Config.")

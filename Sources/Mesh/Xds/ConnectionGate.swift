@@ -78,7 +78,7 @@ extension ProxySnapshot {
                     ? [] : [(self.identity.service, rules)]
             case .terminating(let services):
                 services.filter { !$0.cluster.protocol.isHTTP }.map { ($0.identity.service, $0.rules) }
-            case .ingress, .api: []
+            case .ingress, .api, .mesh: []
             }
         return Dictionary(guarded.map { ($0, ConnectionGate($1, after: last[$0], origin: origin)) }) { first, _ in first
         }

@@ -65,8 +65,7 @@ extension ExternalService {
                 rewritesHost: link.rewritesHost)
         }
         let groups = registry.instanceGroups(of: service).map { group in
-            let name = ((group.name.isEmpty ? "" : group.name + ".") + MeshName.cluster(identity)).asciiLowercased
-            return way(name, group, settings.destination?.addresses)
+            way(MeshName.serverName(identity, subset: group.name), group, settings.destination?.addresses)
         }
         // Transparent proxies say which address their caller has named.
         guard let addresses = settings.destination?.addresses, addresses.count > 1 else { return groups }

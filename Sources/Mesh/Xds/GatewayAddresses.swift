@@ -6,12 +6,12 @@ import Units
 /// Where a gateway listens: at the address of its registration, and at those that `Config` adds (see Consul's documentation on
 /// the gateway options of Envoy proxies). Within a network namespace, the registered address may not exist.
 struct GatewayAddresses {
-    /// Each place once. Only a terminating gateway uses the ports: the others have theirs in their config entry.
+    /// Each place once. Only mesh and terminating gateways use the ports: the others have theirs in their config entry.
     private(set) var places: [MeshInstance.Place] = []
     /// A sentence for each setting that can't be used.
     private(set) var problems: [String] = []
 
-    /// - Parameter entryPorts: the ports of the listeners in the config entry. Nil for a terminating gateway.
+    /// - Parameter entryPorts: the ports of the listeners in the config entry. Nil for a mesh or terminating gateway.
     fileprivate init(_ snapshot: ProxySnapshot, entryPorts: [Int]?) {
         let registration = snapshot.registration
         var wanted: [(setting: String, address: String, port: Int)] = []
@@ -72,7 +72,7 @@ extension ProxySnapshot {
         case .sidecar: nil
         case .ingress(let listeners): GatewayAddresses(self, entryPorts: listeners.map(\.port))
         case .api(let ports): GatewayAddresses(self, entryPorts: ports.map(\.number))
-        case .terminating: GatewayAddresses(self, entryPorts: nil)
+        case .terminating, .mesh: GatewayAddresses(self, entryPorts: nil)
         }
     }
 }

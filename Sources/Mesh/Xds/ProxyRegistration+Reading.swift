@@ -35,7 +35,7 @@ extension ProxyRegistration {
         let config = ProxyConfig(block.take(\.config), of: kind == .sidecar ? .sidecar : .gateway, at: "Config.")
         self.config = config.values
         self.problems = config.withoutEffect
-        self.read(gateway: block.take(\.meshGateway), at: block.path)
+        self.meshGatewayMode = self.read(gateway: block.take(\.meshGateway), at: block.path)
         if kind == .sidecar {
             self.readService(&block)
             self.readRedirection(&block)
@@ -82,10 +82,13 @@ extension ProxyRegistration {
         self.problems += details.unread
     }
 
-    private mutating func read(gateway: ProxyBlock.MeshGateway, at path: String) {
-        if gateway.isWanted {
-            self.problems.append("\(path)MeshGateway.Mode has no effect: \(ConfigEntry.noMeshGateways)")
+    private mutating func read(gateway: ProxyBlock.MeshGateway, at path: String) -> MeshGatewayMode? {
+        var problem: String? = MeshGatewayMode.problem(of: gateway.mode)
+        if gateway.isWanted, self.kind == .meshGateway || self.kind == .terminatingGateway {
+            problem = "this gateway has no upstreams"
         }
+        if let problem { self.problems.append("\(path)MeshGateway.Mode has no effect: \(problem)") }
+        return MeshGatewayMode(rawValue: gateway.mode)
     }
 
     private mutating func readExposedPaths(_ block: inout Block) throws(XdsError) {
@@ -124,7 +127,7 @@ extension ProxyRegistration {
         if !upstream.port.isEmpty, config.values["protocol"].map({ $0 != .string("tcp") }) == true {
             self.problems.append("\(block.path)Config.protocol has no effect: a DestinationPort gets plain connections")
         }
-        self.read(gateway: block.take(\.meshGateway), at: block.path)
+        upstream.meshGatewayMode = self.read(gateway: block.take(\.meshGateway), at: block.path)
         self.problems += config.withoutEffect + block.unread
         self.upstreams.append(upstream)
     }

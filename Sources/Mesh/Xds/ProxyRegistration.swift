@@ -7,6 +7,7 @@ public struct ProxyRegistration: Sendable, Equatable {
         case sidecar = "connect-proxy"
         case apiGateway = "api-gateway"
         case ingressGateway = "ingress-gateway"
+        case meshGateway = "mesh-gateway"
         case terminatingGateway = "terminating-gateway"
     }
 
@@ -18,6 +19,7 @@ public struct ProxyRegistration: Sendable, Equatable {
         public var port = ""
         /// "" means this datacenter.
         public var datacenter = ""
+        public var meshGatewayMode: MeshGatewayMode?
         public var bind = ProxySnapshot.Bind.port(address: "127.0.0.1", port: 0)
         /// The values of its `ProxyConfig`.
         public var config: [String: JSONValue] = [:]
@@ -77,6 +79,8 @@ public struct ProxyRegistration: Sendable, Equatable {
     public var isRedirected: Bool?
     /// Where the proxy expects redirected connections. Nil if the config entries say it.
     public var outboundPort: Int?
+    /// Nil if the config entries say it.
+    public var meshGatewayMode: MeshGatewayMode?
     /// A sentence for each setting that is not obeyed.
     public var problems: [String] = []
     /// The upstreams that get no listener.

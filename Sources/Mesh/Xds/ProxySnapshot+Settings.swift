@@ -61,6 +61,7 @@ extension ProxySnapshot {
                 self.note(["Config.bind_address of the proxy-defaults has no effect: it must be an IP address"])
             }
         case .terminating(let services): self.role = .terminating(services.map { self.completed($0, reader) })
+        case .mesh: break
         case .api: self.note(reader.registry.apiGateway(self.registration.service)?.problems ?? [])
         case .ingress(let listeners): for listener in listeners { self.noteSharedHosts(listener) }
         }
@@ -71,6 +72,7 @@ extension ProxySnapshot {
         for upstream in self.upstreams {
             self.noteUnusedParts(of: upstream, reader, facts)
             self.noteZeroLimits(of: upstream)
+            self.noteGatewayLimits(of: upstream, reader, facts)
         }
         if self.settings.accessLogs.isEnabled, !self.settings.accessLogs.hasReadableFormat {
             self.note(["AccessLogs.JSONFormat of the proxy-defaults is no JSON object: the default format is used"])
@@ -192,7 +194,9 @@ extension ProxySnapshot {
     }
 
     private mutating func noteEdgeSettings() {
-        guard case .terminating = self.role else { return self.note(self.edgeSettings.problems) }
+        if self.registration.kind == .apiGateway || self.registration.kind == .ingressGateway {
+            return self.note(self.edgeSettings.problems)
+        }
         let keys: [String] = EdgeSettings.Key.allCases.map(\.rawValue).filter { self.registration.config[$0] != nil }
         self.note(keys.map { "Config.\($0) has no effect: only API and ingress gateways read it" })
     }

@@ -47,6 +47,8 @@ public struct ProxySnapshot: Sendable, Equatable {
         case api([APIGateway.Port])
         /// A gateway from the mesh to services outside of it.
         case terminating([ExternalService])
+        /// A gateway between datacenters.
+        case mesh(MeshGateway)
     }
 
     /// A service that the proxy connects to.
@@ -178,6 +180,7 @@ public struct ProxySnapshot: Sendable, Equatable {
     /// service, or else of the first.
     public var clusters: [MeshCluster] {
         if case .terminating(let services) = self.role { return services.map(\.cluster) }
+        if case .mesh(let gateway) = self.role { return gateway.clusters }
         var places: [String: Int] = [:]
         var clusters: [(cluster: MeshCluster, isOwn: Bool)] = []
         for upstream in self.upstreams {
@@ -202,9 +205,13 @@ public struct ProxySnapshot: Sendable, Equatable {
             for place in places { try self.addTerminatingGateway(to: services, at: place, &set) }
             return set
         }
+        if case .mesh(let gateway) = self.role {
+            try self.addMeshGateway(gateway, at: places, &set)
+            return set
+        }
         for cluster in self.clusters { set.insert(.cluster, try self.resource(cluster)) }
         switch self.role {
-        case .terminating: break
+        case .terminating, .mesh: break
         case .api(let ports):
             for port in ports {
                 for place in places { try self.addPort(port, at: place.address, to: &set) }

@@ -28,6 +28,16 @@ public struct UpstreamRouting: Sendable, Equatable {
         public var requestHeaders = HeaderEdits([])
         public var responseHeaders = HeaderEdits([])
     }
+
+    mutating func renameCluster(at position: Int, to name: String) {
+        let old: String = self.clusters[position].name
+        self.clusters[position].name = name
+        for route in self.routes.indices {
+            for leg in self.routes[route].legs.indices where self.routes[route].legs[leg].cluster == old {
+                self.routes[route].legs[leg].cluster = name
+            }
+        }
+    }
 }
 
 /// A group of endpoints with the same settings.
@@ -64,6 +74,10 @@ public struct MeshCluster: Sendable, Equatable {
         var externalName: String?
         /// True if the instances that are nearest to the proxy get all traffic.
         var prefersNearby: Bool = false
+        /// Always `direct` in the proxy's own datacenter.
+        var gatewayMode: MeshGatewayMode = .direct
+        /// Nil unless the cluster belongs to a mesh gateway.
+        var relay: MeshGateway.Relay?
 
         public init(_ service: ServiceIdentity, filter: String = "", takesOnlyPassing: Bool = false) {
             self.service = service
@@ -79,6 +93,8 @@ public struct MeshCluster: Sendable, Equatable {
     }
 
     var hasFailover: Bool { self.targets.count > 1 }
+
+    var usesMeshGateways: Bool { self.targets.contains { $0.gatewayMode != .direct } }
 
     var prefersNearby: Bool { self.targets.contains(where: \.prefersNearby) }
 }

@@ -110,6 +110,11 @@ struct ConnectEnvoy: AsyncParsableCommand {
 
     private func flagsWithoutEffect(_ settings: EnvoyBootstrap) -> [String] {
         var found = self.gateway.unused.map { "\($0) has no effect without -register" } + self.flagsBesideSidecar
+        if self.gateway.exposesServers {
+            found.append(
+                "-expose-servers has no effect: the servers of two datacenters connect directly, or through a TCP proxy"
+            )
+        }
         if settings.config["envoy_prometheus_bind_addr"] == nil {
             found += self.prometheus.given.map {
                 "\($0) has no effect without envoy_prometheus_bind_addr in the proxy's Config"

@@ -13,13 +13,14 @@ struct EnvoyAgent: Sendable {
     enum GatewayKind: String, Sendable {
         case api = "api-gateway"
         case ingress = "ingress-gateway"
+        case mesh = "mesh-gateway"
         case terminating = "terminating-gateway"
 
         /// For messages.
         var name: String { self.rawValue.replacing("-", with: " ") }
 
         /// True if the gateway listens for clients outside of the mesh, at ports of its own.
-        var acceptsExternalClients: Bool { self != .terminating }
+        var acceptsExternalClients: Bool { self == .api || self == .ingress }
     }
 
     struct About: Sendable {

@@ -1,5 +1,4 @@
 import APIAnswers
-import APIModel
 
 /// Finds settings of a registration that this version does not support. The user sees them when the proxy starts.
 extension AgentService {
@@ -9,12 +8,7 @@ extension AgentService {
     ]
 
     func unheard(_ config: [String: EnvoySetting]) -> [String] {
-        var found = Self.unread.filter { config[$0] != nil }.map { "Config.\($0) has no effect in this version" }
-        let gateways = [self.Proxy?.meshGateway] + (self.Proxy?.upstreams ?? []).map(\.meshGateway)
-        if gateways.contains(where: { $0?.isWanted == true }) {
-            found.append("MeshGateway has no effect: there are no mesh gateways, and services are called directly")
-        }
-        return found
+        Self.unread.filter { config[$0] != nil }.map { "Config.\($0) has no effect in this version" }
     }
 }
 

@@ -10,7 +10,7 @@ import Units
 public struct GatewayOptions: ParsableArguments {
     @Option(
         name: .customLong("gateway"),
-        help: .init("Run a gateway of this kind: api, ingress or terminating.", valueName: "kind"))
+        help: .init("Run a gateway of this kind: api, ingress, mesh or terminating.", valueName: "kind"))
     var kindName = ""
     @Flag(name: .customLong("register"), help: "With -gateway: register the gateway first.") var register = false
     @Option(
@@ -38,21 +38,18 @@ public struct GatewayOptions: ParsableArguments {
         help: .init(
             "With -register: remove the gateway when its check has failed so long; 6h by default.", valueName: "time"))
     var criticalTime: String?
-    @Flag(name: .customLong("mesh-gateway"), help: "Refused: there are no mesh gateways.") var isMesh = false
-    @Flag(name: .customLong("expose-servers"), help: "Refused: there are no mesh gateways.") var exposesServers = false
+    @Flag(name: .customLong("mesh-gateway"), help: "The same as -gateway mesh.") var isMesh = false
+    @Flag(name: .customLong("expose-servers"), help: "No effect: servers never connect through gateways.")
+    var exposesServers = false
 
     public init() {}
 
     /// Nil without `-gateway`.
     func kind() throws -> EnvoyAgent.GatewayKind? {
-        for (flag, isGiven) in [
-            ("-gateway mesh", self.kindName == "mesh"), ("-mesh-gateway", self.isMesh),
-            ("-expose-servers", self.exposesServers),
-        ] where isGiven {
-            throw CommandFailure(
-                "Error! \(flag) is not offered yet: there are no mesh gateways, only api, ingress and terminating")
+        if self.isMesh, !["", "mesh"].contains(self.kindName) {
+            throw CommandFailure("Error! -mesh-gateway can't be used with -gateway \(self.kindName)")
         }
-        if self.kindName.isEmpty { return nil }
+        if self.kindName.isEmpty { return self.isMesh ? .mesh : nil }
         guard let kind = EnvoyAgent.GatewayKind(rawValue: self.kindName + "-gateway") else {
             throw CommandFailure("Gateway must be one of: terminating, mesh, ingress, or api")
         }
@@ -181,7 +178,7 @@ public struct GatewayRegistration {
         ["Address": address.host, "Port": address.port]
     }
 
-    /// A terminating gateway always listens, so the agent connects to it. The others open their ports only when their entries
+    /// A mesh or terminating gateway always listens, so the agent connects to it. The others open their ports only when their entries
     /// say so, and often in a network namespace that the agent can't reach. An older agent connects to their `/ready`.
     private var check: Fields {
         var check: Fields = self.criticalTime.isEmpty ? [:] : ["DeregisterCriticalServiceAfter": self.criticalTime]

@@ -160,5 +160,8 @@ func proxiesWatchKey(_ service: ByteKey) -> ByteKey { ByteKey([1] + service.byte
 
 let meshNamesWatchKey: ByteKey = ByteKey([2])
 
+/// Like `proxiesWatchKey`, for all mesh gateways.
+let meshGatewaysWatchKey: ByteKey = ByteKey([3])
+
 /// The value type of index tables that need only keys.
 struct Nothing: Sendable {}

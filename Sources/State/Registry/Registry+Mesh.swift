@@ -7,6 +7,7 @@ import Units
 
 extension ServiceInstance {
     public static let sidecarKind = "connect-proxy"
+    public static let meshGatewayKind: String = "mesh-gateway"
 
     /// The destination service of a sidecar, as its registration spells it; nil for other services.
     public var proxiedService: String? { self.proxyText(ProxyBlock.destinationServiceNameKey) }
@@ -32,13 +33,27 @@ extension ServiceInstance {
 extension Registry {
     /// `GET /v1/catalog/connect/:service`: sidecar proxies and native instances, in order of node and id.
     public func instances(ofMeshService name: String) -> Answer<[CatalogInstance]> {
-        self.meshAnswer(
-            self.meshKeys(of: name).compactMap { key in
-                guard let service = self.services.get(key), let node = self.nodes.get(foldedKey(service.node)) else {
-                    return nil
-                }
-                return CatalogInstance(node: node, service: service)
-            })
+        self.meshAnswer(self.instances(withKeys: self.meshKeys(of: name)))
+    }
+
+    /// The mesh gateways of any name, in order of node and id.
+    public func meshGateways() -> [ServiceHealth] {
+        self.instances(withKeys: self.meshGatewayKeys).map { self.health(of: $0) }
+    }
+
+    var meshGatewayKeys: [ByteKey] {
+        var keys: [ByteKey] = []
+        self.meshGatewayIndex.forEach { keys.append($0) }
+        return keys.sorted()
+    }
+
+    private func instances(withKeys keys: [ByteKey]) -> [CatalogInstance] {
+        keys.compactMap { key in
+            guard let service = self.services.get(key), let node = self.nodes.get(foldedKey(service.node)) else {
+                return nil
+            }
+            return CatalogInstance(node: node, service: service)
+        }
     }
 
     /// `GET /v1/health/connect/:service`, in the same order.
@@ -95,6 +110,13 @@ extension Registry {
     /// Call it for each service row that is added or removed.
     mutating func noteProxy(_ key: ByteKey, _ service: ServiceInstance, isThere: Bool) {
         if service.isMeshNative { self.meshNameIndex.count(service.name, before: nil, by: isThere ? 1 : -1) }
+        if service.kind == ServiceInstance.meshGatewayKind {
+            if isThere {
+                self.meshGatewayIndex.insert(key, into: foldedKey(service.name))
+            } else {
+                self.meshGatewayIndex.remove(key, from: foldedKey(service.name))
+            }
+        }
         guard let name = service.proxiedService else { return }
         self.meshNameIndex.count(service.name, before: name, by: isThere ? 1 : -1)
         let destination = foldedKey(name)
@@ -105,6 +127,7 @@ extension Registry {
     /// - Parameter names: the hash of `meshNameIndex` before that.
     func touchMesh(of service: ServiceInstance, names: UInt128, _ context: inout ApplyContext) {
         if names != self.meshNameIndex.rows.hash { context.touch(.services, meshNamesWatchKey) }
+        if service.kind == ServiceInstance.meshGatewayKind { context.touch(.services, meshGatewaysWatchKey) }
         if let name = service.proxiedService { context.touch(.services, proxiesWatchKey(foldedKey(name))) }
     }
 }

@@ -149,6 +149,7 @@ extension Registry {
         self.servicesByAddress = restored.servicesByAddress
         self.servicesByName = restored.servicesByName
         self.proxies = restored.proxies
+        self.meshGatewayIndex = restored.meshGatewayIndex
         self.meshNameIndex = restored.meshNameIndex
         self.checks = restored.checks
         self.checksByStatus = restored.checksByStatus

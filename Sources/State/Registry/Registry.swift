@@ -39,6 +39,8 @@ public struct Registry: Sendable {
     var servicesByAddress = GroupIndex()
     /// The sidecar proxies of each service.
     var proxies = GroupIndex()
+    /// The mesh gateways of each name.
+    var meshGatewayIndex = GroupIndex()
     var meshNameIndex: MeshNameIndex = MeshNameIndex()
     /// The keys of this table are made by `checkKey`.
     var checks = HashedTable<ByteKey, HealthCheck>(seed: 7)

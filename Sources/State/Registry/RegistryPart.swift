@@ -92,6 +92,7 @@ extension Registry {
             // The index stays 1, because an instance without a new name must not wake anyone.
             for (key, hashed) in self.meshNameIndex.rows.rows { part.services.append(key, hashed) }
         case .meshService(let name): self.addMeshService(name, to: &part)
+        case .meshGateways: self.addMeshGateways(to: &part)
         case .far(let local, _): return self.part(local)
         }
         part.index = max(part.index, 1)
@@ -103,7 +104,7 @@ extension Registry {
         let indexes = self.tableIndexes
         switch topic {
         case .service(let name): return [UInt128(self.serviceIndex(name)), UInt128(indexes.restore)]
-        case .node, .nodes, .services, .checks:
+        case .node, .nodes, .services, .checks, .meshGateways:
             return [
                 self.nodes.hash, self.services.hash, self.checks.hash, self.serviceIndexes.hash,
                 UInt128(indexes.nodes), UInt128(indexes.services), UInt128(indexes.checks),
@@ -143,6 +144,14 @@ extension Registry {
             + ViewTopic.documents(ViewTopic.gatewayKind).watch
         part.index = self.meshChanges.index
         self.addDocuments([ViewTopic.gatewayKind], to: &part)
+    }
+
+    private func addMeshGateways(to part: inout RegistryPart) {
+        self.addInstances(to: &part) { add in for key in self.meshGatewayKeys { add(key) } }
+        var watched: [ByteKey] = [meshGatewaysWatchKey]
+        self.meshGatewayIndex.forEachGroup { watched.append($0) }
+        part.watch = watched.sorted().map { WatchKey(table: .services, key: $0) }
+        part.index = self.meshChanges.index
     }
 
     /// Adds instances, their nodes, and the checks of both.

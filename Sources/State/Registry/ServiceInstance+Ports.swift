@@ -14,9 +14,15 @@ extension ServiceInstance {
     /// - Parameter name: in lower case.
     public func meshPort(named name: String) -> UInt32? {
         if self.isMeshNative { return self.ports.first { $0.name.asciiLowercased == name }?.port }
-        guard self.kind == Self.sidecarKind, let proxy = try? JSONValue.parse(self.proxyJSON) else { return nil }
+        return self.meshPortNames.contains(name) ? self.port : nil
+    }
+
+    /// The names that `meshPort` knows, in lower case.
+    public var meshPortNames: [String] {
+        if self.isMeshNative { return self.ports.map(\.name.asciiLowercased) }
+        guard self.kind == Self.sidecarKind, let proxy = try? JSONValue.parse(self.proxyJSON) else { return [] }
         // This does not use `ProxyBlock(stored:)`, which would read all upstreams too, for each instance in an answer.
         let ports = proxy.fields[Self.portsKey]?.elements ?? []
-        return ports.contains { $0.fields[Self.portNameKey]?.text?.asciiLowercased == name } ? self.port : nil
+        return ports.compactMap { $0.fields[Self.portNameKey]?.text?.asciiLowercased }
     }
 }

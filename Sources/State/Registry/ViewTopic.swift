@@ -21,6 +21,8 @@ public enum ViewTopic: Sendable, Hashable {
     /// The proxies and native instances of a service, and all terminating gateways with their entries. Their nodes and checks
     /// are included. The name is in ASCII lower case.
     case meshService(ByteKey)
+    /// The mesh gateways of any name, with their nodes and checks.
+    case meshGateways
     /// A topic of another datacenter's catalog. Its indexes are those of that datacenter's log.
     indirect case far(ViewTopic, datacenter: String)
 
@@ -48,7 +50,7 @@ extension ViewTopic {
     /// True if another datacenter may follow it.
     public var crossesLinks: Bool {
         switch self {
-        case .service, .node, .nodes, .services, .checks, .meshNames, .meshService: true
+        case .service, .node, .nodes, .services, .checks, .meshNames, .meshService, .meshGateways: true
         case .keys, .documents, .far: false
         }
     }
@@ -72,6 +74,7 @@ extension ViewTopic {
                 .sorted { $0.key < $1.key }
         case .meshNames: [WatchKey(table: .services, key: meshNamesWatchKey)]
         case .meshService: [.all(.services)] + ViewTopic.documents(Self.gatewayKind).watch
+        case .meshGateways: [.all(.services)]
         case .far: []
         }
     }
@@ -79,7 +82,7 @@ extension ViewTopic {
     /// A topic that contains all rows of this one, for servers that don't know this one. Nil if there is none.
     public var olderSubstitute: ViewTopic? {
         switch self {
-        case .service, .node, .nodes, .services, .checks, .keys, .documents, .meshService, .far: nil
+        case .service, .node, .nodes, .services, .checks, .keys, .documents, .meshService, .meshGateways, .far: nil
         case .meshNames: .services
         }
     }
@@ -98,6 +101,7 @@ extension ViewTopic {
         case .documents: 7
         case .meshNames: 8
         case .meshService: 9
+        case .meshGateways: 10
         case .far(let topic, _): Self.farKinds.lowerBound + topic.kind
         }
     }
@@ -105,7 +109,7 @@ extension ViewTopic {
     public var key: [UInt8] {
         switch self {
         case .service(let name), .node(let name), .keys(let name), .meshService(let name): name.bytes
-        case .nodes, .services, .meshNames: []
+        case .nodes, .services, .meshNames, .meshGateways: []
         case .checks(let status): Array((status?.rawValue ?? "").utf8)
         case .documents(let kinds): Array(kinds.joined(separator: ",").utf8)
         // No text has this byte.
@@ -134,6 +138,7 @@ extension ViewTopic {
             self = .documents(kinds: kinds)
         case 8: self = .meshNames
         case 9: self = .meshService(ByteKey(key))
+        case 10: self = .meshGateways
         case Self.farKinds:
             guard let end = key.firstIndex(of: .max),
                 let topic = ViewTopic(kind: kind - Self.farKinds.lowerBound, key: Array(key[(end + 1)...])),

@@ -521,9 +521,9 @@ private final class Agent {
     private let far: ViewTopic = ViewTopic.nodes.at("dc2")
 
     @Test func onlyTopicsOfTheCatalogHaveAFarForm() {
-        for local in [.nodes, .service(named: "a/b"), .checks(.warning), .keys(ByteKey("a")), .documents("a")]
-            as [ViewTopic]
-        {
+        for local in [
+            .nodes, .service(named: "a/b"), .checks(.warning), .keys(ByteKey("a")), .documents("a"), .meshGateways,
+        ] as [ViewTopic] {
             let topic: ViewTopic = local.at("dc2")
             #expect(ViewTopic(kind: topic.kind, key: topic.key) == (local.crossesLinks ? topic : nil))
         }

@@ -18,7 +18,7 @@ from collections.abc import Iterator
 import nomads
 import pages
 import pytest
-from harness import Cluster, Load, Node, Workload, eventually, request, stays
+from harness import Cluster, Connection, Load, Mesh, Node, Workload, eventually, request, stays
 from harness.machines import Machines, ip
 from harness.nomads import prepare_files, task_logs
 from nomads import Host, nomad
@@ -28,10 +28,10 @@ PREPARE, SET_UP, SERVICE = PAGE["Prepare the machines"], PAGE["Set it up"], PAGE
 MESH, INGRESS, API = PAGE["Two services in the mesh"], PAGE["An ingress gateway"], PAGE["An API gateway"]
 TRANSPARENT, TERMINATING, DOCKER = PAGE["A transparent proxy"], PAGE["A terminating gateway"], PAGE["With Docker"]
 # In each, the first command starts the jobs. The second one, if there is one, creates the intention.
-WITH_JOBS = [SERVICE, MESH, INGRESS, API, TRANSPARENT, TERMINATING]
+WITH_JOBS = [SERVICE, MESH, INGRESS, API, TRANSPARENT, TERMINATING, PAGE["A mesh gateway"]]
 JOBS = [name.removesuffix(".nomad.hcl") for section in WITH_JOBS for name in section.files]
 # How many instances each service has.
-INSTANCES = {"hello": 1, "shop": 1, "front": 1, "exit": 1, "report-sidecar-proxy": 1}
+INSTANCES = {"hello": 1, "shop": 1, "front": 1, "exit": 1, "border": 1, "report-sidecar-proxy": 1}
 INSTANCES |= {"api-sidecar-proxy": 2, "web-sidecar-proxy": 2}
 # The service outside of the mesh, at the page's address.
 BILLING = "10.0.9.4"
@@ -187,6 +187,22 @@ def test_an_intention_opens_nothing_for_others(site: Site) -> None:
     eventually(lambda: site.shell(call), lambda text: text == "web 1 got: api 1", pause=0.5)
 
 
+def test_a_mesh_gateway_leads_to_the_service_of_a_server_name(site: Site) -> None:
+    (row,) = site.passing("border")
+    agent = site.cluster.agent()
+    domain = agent.get("/v1/agent/connect/ca/roots")["TrustDomain"]
+    leaf = agent.get("/v1/agent/connect/ca/leaf/web")
+    tls = Mesh(site.cluster).client(leaf["CertPEM"] + leaf["PrivateKeyPEM"])
+    url = f"https://{row['Service']['Address']}:{row['Service']['Port']}"
+
+    def call(name: str):
+        with Connection(url, tls, name, timeout=5) as connection:
+            return connection.ask("/")
+
+    eventually(lambda: call(f"api.default.dc1.internal.{domain}"), lambda answer: answer.text == "api 1", what=url)
+    assert call("local_agent").status == 0
+
+
 def test_an_open_tcp_connection_ends_within_5_s_of_its_denial(site: Site) -> None:
     allocation = next(one["ID"] for one in nomad("/v1/job/web/allocations") if one["ClientStatus"] == "running")
     # Each line has the status of an answer, and the number of connections that curl has opened for it.
@@ -301,6 +317,7 @@ def test_every_block_of_the_page_is_used() -> None:
         "An API gateway": (1, 2, 1, 0),
         "A transparent proxy": (1, 2, 1, 0),
         "A terminating gateway": (1, 2, 1, 0),
+        "A mesh gateway": (1, 1, 0, 0),
         "With Docker": (0, 0, 0, 1),
         "Tokens that stay": (0, 0, 0, 0),
         "If a job does not start": (0, 0, 0, 0),

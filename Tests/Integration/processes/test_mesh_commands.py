@@ -137,7 +137,7 @@ def test_a_gateway_whose_envoy_is_refused_does_not_pass(cluster, mesh):
     stays(lambda: status(cluster, "back"), lambda found: found == ["critical"], seconds=3)
 
 
-@pytest.mark.parametrize("kind", ["ingress", "terminating"])
+@pytest.mark.parametrize("kind", ["ingress", "mesh", "terminating"])
 def test_a_gateway_behind_nat_listens_at_its_bind_address_and_passes(cluster, mesh, kind):
     node, port = cluster.agent(), free_port()
     # Nothing is sent to these addresses: they only stand in the catalog.
@@ -163,12 +163,19 @@ def test_a_gateway_listens_at_both_of_its_addresses(cluster, mesh):
     )
 
 
+def test_the_older_flags_of_a_mesh_gateway_are_accepted(cluster, mesh):
+    node = cluster.agent()
+    flags = ["-mesh-gateway", "-expose-servers", "-register", f"-address={node.host}:{free_port()}"]
+    envoy = mesh.start_envoy(node, "mesh-gateway", cluster.service_token("mesh-gateway"), flags)
+    envoy.wait()
+    assert "-expose-servers has no effect" in envoy.process.output
+
+
 def test_what_cant_be_obeyed_is_named_and_registers_nothing(cluster, mesh):
     api = mesh.register("api")
     node, gateway = api.node, ["-gateway=ingress", "-register"]
     for flag, others in [
-        ("-mesh-gateway", []),
-        ("-expose-servers", gateway),
+        ("-mesh-gateway", gateway),
         ("-address=192.0.2.1:80", gateway),
         ("-prometheus-key-file=key", gateway),
         ("-grpc-ca-file=/nowhere", gateway),

@@ -49,11 +49,11 @@ struct ConfigEntryTests {
 
     @Test(
         arguments: [
-            (#"{"Kind":"service-defaults","Name":"a","MeshGateway":{"Mode":"local"}}"#, ["MeshGateway.Mode"]),
-            (#"{"Kind":"proxy-defaults","MeshGateway":{"Mode":"remote"}}"#, ["MeshGateway.Mode"]),
+            (#"{"Kind":"service-defaults","Name":"a","MeshGateway":{"Mode":"local"}}"#, []),
+            (#"{"Kind":"proxy-defaults","MeshGateway":{"Mode":"remote"}}"#, []),
             (#"{"Kind":"proxy-defaults","MeshGateway":{"Mode":"none"}}"#, []),
             (
-                #"{"Kind":"service-defaults","Name":"a","ExternalSNI":"x","UpstreamConfig":{"Defaults":{"MeshGateway":{"Mode":"local"}},"Overrides":[{"Name":"b","MeshGateway":{"Mode":"local"}}]}}"#,
+                #"{"Kind":"service-defaults","Name":"a","ExternalSNI":"x","UpstreamConfig":{"Defaults":{"MeshGateway":{"Mode":"near"}},"Overrides":[{"Name":"b","MeshGateway":{"Mode":"far"}}]}}"#,
                 [
                     "UpstreamConfig.Defaults.MeshGateway.Mode", "UpstreamConfig.Overrides[0].MeshGateway.Mode",
                 ]

@@ -38,7 +38,7 @@ struct RegistrationTests {
         #expect(registration.exposedPaths == [.init(path: "/metrics", localPort: 9100, listenerPort: 21_500)])
     }
 
-    @Test(arguments: ["", "mesh-gateway"])
+    @Test(arguments: ["", "other-gateway"])
     func whatWeCantConfigureIsToldSo(kind: String) {
         #expect(throws: XdsError.self) { try ProxyRegistration(self.row(kind)) }
     }

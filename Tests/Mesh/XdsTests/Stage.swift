@@ -18,8 +18,8 @@ final class Stage {
 
     private var core: ProxyCore = Stage.newCore()
     private var registry = Registry()
-    /// The catalog of `dc2`.
-    private var far = Registry()
+    /// The catalogs of other datacenters.
+    private var far: [String: Registry] = ["dc2": Registry(), "dc3": Registry()]
     private var local: [String: LogService] = [:]
     private var generation: UInt64 = 0
     private var saved = CachedViews()
@@ -30,7 +30,7 @@ final class Stage {
     private var rights: [String: Set<String>] = [:]
     private var rounds: [(id: String, round: Int, grants: [UInt64: Grant])] = []
     private var proxies: [UInt64: String] = [:]
-    private var held: [UInt64: ResourceSet] = [:]
+    private(set) var held: [UInt64: ResourceSet] = [:]
     private var followed: [ProxySource] = []
     private var fetch: (reference: CertificateReference, gateway: String)?
     private var lines: [String] = []
@@ -65,7 +65,7 @@ final class Stage {
     // MARK: - Events
 
     /// Changes of this machine's registrations, and of the cluster's state.
-    private func change(_ event: String, _ words: [String]) throws -> Bool {
+    private func change(_ event: String, _ words: [String], in datacenter: String? = nil) throws -> Bool {
         var command = LogCommand()
         switch event {
         // `register ID sidecar|transparent|broken|…-gateway SERVICE UPSTREAM…`, `deregister ID`
@@ -74,23 +74,35 @@ final class Stage {
                 event == "register" ? Self.row(words[0], words[1], words[2], words.dropFirst(3)) : nil
             self.passRegistrations()
             return true
-        // `instance plain|sidecar|terminating-gateway SERVICE NODE ADDRESS`
+        // `proxy ID JSON` replaces the `Proxy` block of a registration.
+        case "proxy":
+            self.local[words[0]]?.proxyJson = Data(words[1].utf8)
+            self.passRegistrations()
+            return true
+        // `in DATACENTER EVENT…`
+        case "in": return try self.change(words[1], Array(words.dropFirst(2)), in: words[0])
+        // `instance plain|sidecar|…-gateway SERVICE NODE ADDRESS [PROXY-JSON]`
         case "instance":
             (command.register.node.name, command.register.node.address) = (words[2], words[3])
             command.register.service = Self.row("\(words[1])-1", words[0], words[1], [])
+            if words.count > 4 { command.register.service.proxyJson = Data(words[4].utf8) }
         // `far-instance SERVICE NODE WAN-ADDRESS`
         case "far-instance":
             (command.register.node.name, command.register.node.address) = (words[1], "10.9.9.9")
             command.register.node.taggedAddresses["wan"] = words[2]
             command.register.service = Self.row("\(words[0])-1", "sidecar", words[0], [])
-            try self.far.carryOut(command)
+            try self.far["dc2", default: Registry()].carryOut(command)
             return true
         case "remove-node": command.deregister.node = words[0]
         case "entry": command = try LogCommand(writing: words.joined(separator: " "))
         case "delete-entry": (command.documentDelete.kind, command.documentDelete.name) = (words[0], words[1])
         default: return false
         }
-        try self.registry.carryOut(command)
+        if let datacenter {
+            try self.far[datacenter, default: Registry()].carryOut(command)
+        } else {
+            try self.registry.carryOut(command)
+        }
         return true
     }
 
@@ -189,7 +201,14 @@ final class Stage {
         case "far-view", "no-far-view":
             let topic: ViewTopic = .meshService(named: words[0]).at("dc2")
             self.core.note(event == "far-view" ? nil : .noServers, of: topic)
-            self.obey(self.core.update(event == "far-view" ? self.far : nil, far: topic))
+            self.obey(self.core.update(event == "far-view" ? self.far["dc2"] : nil, far: topic))
+        // Other datacenters answer, and so does the view of this one's mesh gateways.
+        case "far-sync":
+            for case .far(let topic) in self.followed {
+                let state: Registry = self.far[topic.datacenter ?? ""] ?? self.registry
+                self.obey(self.core.update(state, far: topic))
+            }
+        case "silent", "heard": self.obey(self.core.update(isSilent: event == "silent", of: words[0]))
         case "link": self.obey(self.core.link(words))
         case "unlink": self.obey(self.core.unlink(words[0]))
         // Everything that is followed in this datacenter gets an answer.
@@ -326,7 +345,7 @@ extension ResourceSet {
 }
 
 extension EncodedResource {
-    fileprivate var addresses: String {
+    var addresses: String {
         let groups = (try? EnvoyClusterLoadAssignment(serializedBytes: self.message.resource.value))?.endpoints ?? []
         let lists: [String] = groups.map {
             $0.lbEndpoints.map(\.endpoint.address.socketAddress.address).joined(separator: ",")

@@ -61,9 +61,9 @@ struct EnvoyFlagTests {
     @Test(arguments: [
         ("-gateway api -address edge.example", "-address"), ("-gateway api -wan-address 1.2.3.4:70000", "-wan-address"),
         ("-gateway api -address {{Nothing}}", "-address"), ("-gateway api -bind-address 1.2.3.4:80", "-bind-address"),
-        ("-gateway api -bind-address a=edge.example:80", "-bind-address"), ("-gateway mesh", "-gateway mesh"),
+        ("-gateway api -bind-address a=edge.example:80", "-bind-address"),
         ("-gateway api -deregister-after-critical soon", "-deregister-after-critical"),
-        ("-mesh-gateway", "-mesh-gateway"), ("-gateway ingress -expose-servers", "-expose-servers"),
+        ("-gateway ingress -mesh-gateway", "-mesh-gateway"),
     ])
     func aWrongFlagIsNamed(line: String, flag: String) {
         let failure = #expect(throws: CommandFailure.self) { try self.registration(line) }
@@ -80,6 +80,12 @@ struct EnvoyFlagTests {
         let bound = try self.registration(both + " -bind-address main=0.0.0.0:90")
         #expect(bound.contains(#""envoy_gateway_bind_addresses":{"main":{"Address":"0.0.0.0","Port":90}}"#))
         #expect(bound.contains(#""envoy_gateway_no_default_bind":true"#) && bound.contains(#""TCP":"127.0.0.1:90""#))
+    }
+
+    @Test(arguments: ["-gateway mesh", "-mesh-gateway", "-gateway mesh -mesh-gateway -expose-servers"])
+    func aMeshGatewayIsCheckedAtItsPort(flags: String) throws {
+        let json: String = try self.registration(flags + " -address 10.0.0.5:80")
+        #expect(json.contains(#""Kind":"mesh-gateway""#) && json.contains(#""TCP":"10.0.0.5:80""#))
     }
 
     @Test func anAPIGatewayNeedsNoPortForItsCheck() throws {

@@ -7,6 +7,8 @@ import Units
 /// affect each other.
 struct CommandGenerator {
     var random: SeededGenerator
+    /// It changes the random sequence, so tests with golden values leave it off.
+    var makesMeshGateways: Bool = false
     private var sessions = 0
     private var sequences: [UInt64] = [0, 0, 0]
     private var sent: [LogEnvelope] = []
@@ -168,6 +170,9 @@ struct CommandGenerator {
         if self.oddly(20) {
             service.kind = ServiceInstance.sidecarKind
             service.proxyJson = data(#"{"DestinationServiceName":"\#(self.random.pick(["web", "WEB", ""]))"}"#)
+        }
+        if self.makesMeshGateways, service.kind.isEmpty, self.random.chance(30) {
+            service.kind = ServiceInstance.meshGatewayKind
         }
         return service
     }

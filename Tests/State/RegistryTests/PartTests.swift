@@ -10,12 +10,13 @@ struct PartTests {
         .service(named: "web"), .service(named: "DB"), .service(named: "none"), .node(named: "N1"), .node(named: "n3"),
         .nodes, .services, .checks(nil), .checks(.critical), .keys(ByteKey("a/")), .keys(ByteKey("")),
         .documents("query"), .documents("setting", "query"), .documents("none"),
-        .meshNames, .meshService(named: "web"), .meshService(named: "DB"),
+        .meshNames, .meshService(named: "web"), .meshService(named: "DB"), .meshGateways,
     ]
 
     @Test(arguments: [UInt64(1), 2, 3, 4])
     func aViewKeptByDifferencesAnswersAsTheWholeDoes(seed: UInt64) throws {
         var generator = CommandGenerator(seed: seed)
+        generator.makesMeshGateways = true
         var world = World()
         // The state of each view, and the part from which it was created.
         var views = Self.topics.map { _ in PartialRegistry() }
@@ -66,6 +67,7 @@ struct PartTests {
                 }
             }
         case .far: Issue.record("a registry has only its own rows")
+        case .meshGateways: #expect(view.meshGateways() == whole.meshGateways())
         case .meshNames: #expect(view.meshNames().value == whole.meshNames().value)
         case .meshService(let key):
             let name: String = String(decoding: key.bytes, as: UTF8.self)
@@ -77,6 +79,7 @@ struct PartTests {
     @Test(arguments: [UInt64(5), 6])
     func noChangeEscapesTheWatch(seed: UInt64) throws {
         var generator = CommandGenerator(seed: seed)
+        generator.makesMeshGateways = true
         var world = World()
         for _ in 0..<scaled(1500) {
             if generator.random.chance(10) { world.pass(seconds: UInt64(generator.random.below(400))) }
@@ -101,10 +104,37 @@ struct PartTests {
         }
     }
 
+    @Test func aViewFollowsTheLifeOfAMeshGateway() throws {
+        var (world, view) = (World(), PartialRegistry())
+        var older: RegistryPart = world.registry.part(.meshGateways)
+        try view.apply(#require(older.difference(from: nil, bytesMax: 1 << 20)))
+        func expect(_ names: [String]) throws {
+            let part: RegistryPart = world.registry.part(.meshGateways)
+            let isTouched: Bool = world.touched.contains { touch in older.watch.contains { $0.isTouched(by: touch) } }
+            #expect(isTouched && part.digest != older.digest)
+            try view.apply(#require(part.difference(from: older, bytesMax: 1 << 20)))
+            Self.compare(view.registry, world.registry, .meshGateways)
+            #expect(view.registry.meshGateways().map(\.service.name) == names)
+            older = part
+        }
+        let mesh: String = ServiceInstance.meshGatewayKind
+        for (name, kind, status) in [
+            ("a", mesh, "passing"), ("a", mesh, "critical"), ("b", mesh, "critical"), ("b", "", "critical"),
+            ("b", mesh, "critical"),
+        ] {
+            var service: LogService = Make.service(name, id: "g")
+            service.kind = kind
+            try world.register(service: service, checks: [Make.check("c", status, service: "g")])
+            try expect(kind == mesh ? [name] : [])
+        }
+        try world.deregister(node: "n1", service: "g")
+        try expect([])
+    }
+
     @Test func topicsKeepTheirMeaningOverTheWire() {
         for topic in Self.topics { #expect(ViewTopic(kind: topic.kind, key: topic.key) == topic) }
         #expect(ViewTopic(kind: 0, key: []) == nil)
-        #expect(ViewTopic(kind: 10, key: []) == nil)
+        #expect(ViewTopic(kind: 11, key: []) == nil)
         for kinds in ["", ",", "a,", "a/b"] { #expect(ViewTopic(kind: 7, key: Array(kinds.utf8)) == nil) }
         #expect(ViewTopic(kind: 5, key: Array("fine".utf8)) == nil)
     }

@@ -39,6 +39,18 @@ struct RestoreTests {
         return try self.send(&world, bytes)
     }
 
+    @Test func theMeshGatewaysBecomeTheBackups() throws {
+        var (source, world) = (World(), World())
+        var (new, old) = (Make.service("new"), Make.service("old"))
+        (new.kind, old.kind) = (ServiceInstance.meshGatewayKind, ServiceInstance.meshGatewayKind)
+        try source.register(service: new)
+        try world.register(service: old)
+        _ = try self.restore(source.registry, into: &world)
+        var view = PartialRegistry()
+        try view.apply(#require(world.registry.part(.meshGateways).difference(from: nil, bytesMax: 1 << 20)))
+        #expect(view.registry.meshGateways().map(\.service.name) == ["new"])
+    }
+
     @Test func theIndexesBecomeTheBackups() throws {
         var (source, world) = (World(), World())
         var web = Make.service("web")

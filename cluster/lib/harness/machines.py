@@ -63,6 +63,25 @@ def ip(*commands: str) -> None:
     run("ip", "-batch", "-", stdin="\n".join(commands) + "\n")
 
 
+@contextlib.contextmanager
+def entering(namespace: int) -> Iterator[None]:
+    with returning():
+        system_call("setns", namespace, CLONE_NEWNET)
+        yield
+
+
+def new_network(link: str, bridge: str) -> int:
+    """Returns the descriptor of a new namespace. `link` joins its `eth0` to the bridge."""
+    with returning():
+        system_call("unshare", CLONE_NEWNET)
+        namespace = os.open(OWN_NETWORK, os.O_RDONLY)
+    peer = f"peer name eth0 netns /proc/{os.getpid()}/fd/{namespace}"
+    ip(f"link add {link} type veth {peer}", f"link set {link} up master {bridge}")
+    with entering(namespace):
+        ip("link set lo up", "link set eth0 up")
+    return namespace
+
+
 class Machine(Node):
     """HTTP, DNS and xDS listen only on the loopback address of the machine."""
 
@@ -70,13 +89,8 @@ class Machine(Node):
         super().__init__(folder, config, operator)
         self.hosts = hosts
         self.program = [*as_user(AGENT), SERAI]
-        with returning():
-            system_call("unshare", CLONE_NEWNET)
-            self.namespace = os.open(OWN_NETWORK, os.O_RDONLY)
-        peer = f"peer name eth0 netns /proc/{os.getpid()}/fd/{self.namespace}"
-        ip(f"link add {self} type veth {peer}", f"link set {self} up master switch")
+        self.namespace = new_network(self.name, "switch")
         with self.inside():
-            ip("link set lo up", "link set eth0 up")
             for host in hosts:
                 if ":" in host:
                     ip(f"address add {host}/64 dev eth0 nodad")
@@ -91,11 +105,8 @@ class Machine(Node):
     def client_host(self) -> str:
         return "127.0.0.1"
 
-    @contextlib.contextmanager
-    def inside(self) -> Iterator[None]:
-        with returning():
-            system_call("setns", self.namespace, CLONE_NEWNET)
-            yield
+    def inside(self) -> contextlib.AbstractContextManager[None]:
+        return entering(self.namespace)
 
     def remove(self) -> None:
         ip(f"link delete {self}")

@@ -272,5 +272,5 @@ extension AgentService {
 
 extension ViewTopic {
     /// True if the index rises with each change of any service. That alone is no reason to send thousands of answers.
-    fileprivate var hasSharedIndex: Bool { if case .meshService = self { true } else { false } }
+    fileprivate var hasSharedIndex: Bool { if case .meshService = self { true } else { self == .meshGateways } }
 }

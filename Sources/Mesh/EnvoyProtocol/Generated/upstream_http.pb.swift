@@ -25,6 +25,15 @@ public nonisolated struct EnvoyUpstreamHttpProtocolOptions: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
+  public var commonHTTPProtocolOptions: EnvoyHttpProtocolOptions {
+    get {_commonHTTPProtocolOptions ?? EnvoyHttpProtocolOptions()}
+    set {_commonHTTPProtocolOptions = newValue}
+  }
+  /// Returns true if `commonHTTPProtocolOptions` has been explicitly set.
+  public var hasCommonHTTPProtocolOptions: Bool {self._commonHTTPProtocolOptions != nil}
+  /// Clears the value of `commonHTTPProtocolOptions`. Subsequent reads from it will return its default value.
+  public mutating func clearCommonHTTPProtocolOptions() {self._commonHTTPProtocolOptions = nil}
+
   public var upstreamProtocolOptions: EnvoyUpstreamHttpProtocolOptions.OneOf_UpstreamProtocolOptions? = nil
 
   public var explicitHTTPConfig: EnvoyUpstreamHttpProtocolOptions.ExplicitHttpConfig {
@@ -77,6 +86,8 @@ public nonisolated struct EnvoyUpstreamHttpProtocolOptions: Sendable {
   }
 
   public init() {}
+
+  fileprivate var _commonHTTPProtocolOptions: EnvoyHttpProtocolOptions? = nil
 }
 
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
@@ -85,7 +96,7 @@ fileprivate nonisolated let _protobuf_package = "envoy.extensions.upstreams.http
 
 nonisolated extension EnvoyUpstreamHttpProtocolOptions: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".HttpProtocolOptions"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}\u{3}explicit_http_config\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}common_http_protocol_options\0\u{4}\u{2}explicit_http_config\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -93,6 +104,7 @@ nonisolated extension EnvoyUpstreamHttpProtocolOptions: SwiftProtobuf.Message, S
       // allocates stack space for every case branch when no optimizations are
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._commonHTTPProtocolOptions) }()
       case 3: try {
         var v: EnvoyUpstreamHttpProtocolOptions.ExplicitHttpConfig?
         var hadOneofValue = false
@@ -116,6 +128,9 @@ nonisolated extension EnvoyUpstreamHttpProtocolOptions: SwiftProtobuf.Message, S
     // allocates stack space for every if/case branch local when no optimizations
     // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
     // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._commonHTTPProtocolOptions {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
     try { if case .explicitHTTPConfig(let v)? = self.upstreamProtocolOptions {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
     } }()
@@ -123,6 +138,7 @@ nonisolated extension EnvoyUpstreamHttpProtocolOptions: SwiftProtobuf.Message, S
   }
 
   public static func ==(lhs: EnvoyUpstreamHttpProtocolOptions, rhs: EnvoyUpstreamHttpProtocolOptions) -> Bool {
+    if lhs._commonHTTPProtocolOptions != rhs._commonHTTPProtocolOptions {return false}
     if lhs.upstreamProtocolOptions != rhs.upstreamProtocolOptions {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

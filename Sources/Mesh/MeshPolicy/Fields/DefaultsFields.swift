@@ -197,14 +197,12 @@ extension UnusedSettings {
 
     private mutating func shared(_ fields: EntryFields) {
         self.extensions(fields)
-        self.meshGateway(fields, at: "")
         self.note(["Checks"], of: fields.object("Expose"), at: "Expose.", "agents check services directly")
     }
 
     private mutating func meshGateway(_ fields: EntryFields, at path: String) {
-        self.note(
-            !["", "none"].contains(fields.object("MeshGateway").text("Mode")), path + "MeshGateway.Mode",
-            ConfigEntry.noMeshGateways)
+        guard let problem = MeshGatewayMode.problem(of: fields.object("MeshGateway").text("Mode")) else { return }
+        self.note(true, path + "MeshGateway.Mode", problem)
     }
 
     private mutating func spoken(_ fields: EntryFields, at path: String) {

@@ -54,6 +54,8 @@ public struct CachedViews: Codable, Sendable {
     private(set) var chains: [String: HeldChains]?
     /// The topics of each linked datacenter. Nil without links.
     var far: [String: CachedViews]?
+    /// True for a linked datacenter that no longer confirmed its mesh gateways.
+    var isSilent: Bool?
     /// The topics and chains that were too large.
     public private(set) var omitted: [String]?
 

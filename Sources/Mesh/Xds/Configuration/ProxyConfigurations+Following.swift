@@ -130,7 +130,10 @@ extension ProxyConfigurations {
             }
         case .far(let topic):
             let timer: Task<Void, Never> = self.afterFarPatience { $0.update(nil, far: topic) }
+            let contact: Task<Void, Never>? =
+                topic.local == .meshGateways ? Task { await self.followContact(topic) } : nil
             await self.follow(topic) { state in await self.pass { $0.update(state, far: topic) } }
+            contact?.cancel()
             timer.cancel()
         case .directory:
             await self.follow(.meshNames) { state in
@@ -154,6 +157,18 @@ extension ProxyConfigurations {
             } catch {
                 self.pass { $0.keysNotLoaded(from: source, error) }
             }
+        }
+    }
+
+    /// A cut link changes no row, so nothing announces it. An election there must not count as one.
+    private func followContact(_ topic: ViewTopic) async {
+        guard let datacenter = topic.datacenter else { return }
+        var misses: Int = 0
+        while (try? await Task.sleep(for: .seconds(1))) != nil {
+            let found: TopicView? = try? await self.world.cluster.view(of: topic, timeout: .milliseconds(250))
+            misses = found?.view.knownLeader == true ? 0 : misses + 1
+            let isSilent: Bool = misses >= 3
+            if isSilent || misses == 0 { self.pass { $0.update(isSilent: isSilent, of: datacenter) } }
         }
     }
 

@@ -14,8 +14,10 @@ public struct MeshFacts: Sendable, Equatable {
     public var fallback: Intention.Action
     /// True if this node advertises an IPv6 address.
     public var isOnIPv6: Bool = false
-    /// The services that `*` means in a gateway's config entry.
+    /// The services that `*` means in a gateway's config entry, or those to which a mesh gateway leads.
     public var services: [String] = []
+    /// For a mesh gateway: the named ports, by service.
+    var portNames: [String: Set<String>] = [:]
     /// The services that a terminating gateway may represent, in lower case. Nil for all.
     public var permitted: Set<String>?
     /// The upstreams whose config entries the proxy may not read, in lower case.
@@ -79,6 +81,10 @@ extension ProxySnapshot {
             self.init(
                 identity: identity, registration: registration, settings: settings, role: .api(gateway?.ports ?? []),
                 upstreams: upstreams)
+        case .meshGateway:
+            self.init(
+                identity: identity, registration: registration, settings: settings,
+                role: .mesh(MeshGateway(settings, registry, facts)), upstreams: [])
         case .terminatingGateway:
             let services = registry.terminatingGateway(registration.service).value.map {
                 ExternalService.all(behind: $0, among: facts.services, registry, facts)
@@ -123,7 +129,7 @@ extension ProxySnapshot {
     private var tokenProviders: Set<String> {
         switch self.role {
         case .sidecar(let rules): rules.tokenProviders
-        case .ingress: []
+        case .ingress, .mesh: []
         case .api(let ports): Set(ports.flatMap(\.tokens).flatMap(\.providers).map(\.name))
         case .terminating(let services): Set(services.flatMap(\.rules.tokenProviders))
         }
@@ -135,7 +141,9 @@ extension ProxySnapshot {
             let upstream = self.upstreams[position]
             if facts.hides(upstream.service) { continue }
             do throws(ChainError) {
-                self.upstreams[position].routing = try upstream.routing(reader, facts)?.completed(facts)
+                let routing: UpstreamRouting? = try upstream.routing(reader, facts)
+                self.upstreams[position].routing =
+                    self.addingGateways(to: routing, of: upstream, reader, facts)?.completed(facts)
             } catch {
                 let problem = Problem(
                     summary: "the routes to a service can't be used: proxies keep the old ones",
@@ -196,6 +204,7 @@ extension ProxySnapshot.Upstream {
         let target = facts.hides(upstream.service) ? ServiceSettings() : reader.settings(of: upstream.service)
         var settings = own.upstream(upstream.service)
         settings.apply(upstream.config)
+        settings.meshGatewayMode = upstream.meshGatewayMode ?? settings.meshGatewayMode
         self.init(
             service: upstream.service, identity: facts.identity(upstream.service, in: upstream.datacenter),
             protocol: settings.protocol ?? target.protocol, settings: settings,
@@ -208,6 +217,7 @@ extension ProxySnapshot.Upstream {
         var settings: UpstreamSettings = own.upstreamDefaults
         settings.protocol = nil
         settings.apply(query.config)
+        settings.meshGatewayMode = query.meshGatewayMode
         // The cluster has no endpoints while the service is unknown.
         let unknown: ServiceIdentity = facts.identity("prepared-query", in: query.datacenter)
         let far: String? = query.datacenter(otherThan: facts.datacenter)
@@ -247,14 +257,9 @@ extension UpstreamRouting {
         var routing = self
         for (position, cluster) in self.clusters.enumerated()
         where (cluster.targets.first?.serverName ?? cluster.serverName) == service.serverName && !cluster.hasFailover {
-            routing.clusters[position].name = address.cluster
+            routing.renameCluster(at: position, to: address.cluster)
             routing.clusters[position].serverName = address.serverName
             routing.clusters[position].targets[0].serverName = nil
-            for route in self.routes.indices {
-                for (leg, written) in self.routes[route].legs.enumerated() where written.cluster == cluster.name {
-                    routing.routes[route].legs[leg].cluster = address.cluster
-                }
-            }
         }
         return routing
     }

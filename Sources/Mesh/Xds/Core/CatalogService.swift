@@ -1,3 +1,4 @@
+import APIModel
 import MeshPolicy
 import Registry
 import Units
@@ -19,6 +20,7 @@ struct CatalogService: Sendable {
         case plain(String)
         /// A terminating gateway with this name.
         case gateway(String)
+        case meshGateway
     }
 
     /// Nil until they are known.
@@ -27,12 +29,21 @@ struct CatalogService: Sendable {
     let all: [ServiceHealth]
     /// The addresses for callers whose connections are redirected to their proxies.
     let places: TransparentConnections.Places
+    /// The ports that callers can name.
+    let portNames: Set<String>
 
     init(_ all: [ServiceHealth]? = nil) {
         self.instances = all?.compactMap { Instance($0) }
         self.all = all ?? []
         self.places = TransparentConnections.Places(self.all)
+        // The rows contain canonical JSON, so most need not be parsed.
+        let named: [ServiceHealth] = self.all.filter {
+            !$0.service.portsJSON.isEmpty || $0.service.proxyJSON.contains(Self.portsKey)
+        }
+        self.portNames = Set(named.flatMap(\.service.meshPortNames))
     }
+
+    private static let portsKey: [UInt8] = Array(ProxyBlock.name(of: \.localServicePorts).utf8)
 }
 
 extension CatalogService.Instance {
@@ -43,6 +54,8 @@ extension CatalogService.Instance {
         let name = service.name.asciiLowercased
         if service.kind == ProxyRegistration.Kind.terminatingGateway.rawValue {
             self.endpointKind = .gateway(name)
+        } else if service.kind == ServiceInstance.meshGatewayKind {
+            self.endpointKind = .meshGateway
         } else if let destination = service.destination {
             self.endpointKind = .mesh(destination.asciiLowercased)
         } else if service.kind.isEmpty {

@@ -81,7 +81,9 @@ extension ProxyCore {
                 self.policy.reader?.settings(of: registration.service)
                     ?? registry.serviceSettings(registration.service).value
             ).isOn
-        let needsOverview: Bool = isRedirected || self.policy.gateway(of: registration)?.hasWildcard == true
+        let needsOverview: Bool =
+            isRedirected || self.policy.gateway(of: registration)?.hasWildcard == true
+            || registration.kind == .meshGateway && self.policy.gateways.contains(where: \.hasWildcard)
         if needsOverview != proxy.needsOverview {
             self.proxies[id]?.needsOverview = needsOverview
             self.updateNeeds(of: id)
@@ -106,6 +108,9 @@ extension ProxyCore {
         }
         switch registration.kind {
         case .apiGateway: break
+        case .meshGateway:
+            if needsOverview, self.catalog.overview == nil { return nil }
+            if !self.addRelayed(by: id, proxy, &facts) { return nil }
         case .sidecar:
             if isRedirected, !self.addCallable(by: registration, proxy.visibility, registry, &facts) { return nil }
         case .ingressGateway:
@@ -156,6 +161,7 @@ extension ProxyCore {
     /// must not get a cluster without them.
     private func awaitsInstances(_ proxy: Proxy) -> Bool {
         if proxy.queries.contains(where: { self.queryResults[$0] == nil }) { return true }
+        if proxy.registration.kind == .meshGateway { return proxy.clusters.keys.contains(where: self.awaitsPortNames) }
         return proxy.clusters.contains { name, targets in
             (targets.count > 1 || targets.contains { $0.isOutside || $0.externalName != nil })
                 && self.catalog.destinations[name]?.reach == nil && !self.awaitsFarInstances(name)

@@ -2,11 +2,11 @@ import ClusterAPI
 import MeshPolicy
 import Registry
 
-// Targets in other datacenters. Their instances are called directly, at their WAN addresses. A datacenter that does not answer
-// keeps its last instances, or has none.
+// Targets in other datacenters. Their instances are called at their WAN addresses, or through mesh gateways. A datacenter that
+// does not answer keeps its last instances, or has none.
 
 extension ProxyCore {
-    /// A followed topic of another datacenter.
+    /// A followed topic of another datacenter, or this one's mesh gateways.
     struct FarView {
         /// The last rows, to be saved. Nil if none have come.
         var registry: Registry?
@@ -47,6 +47,7 @@ extension ProxyCore {
     /// Empty unless the target is in a linked datacenter.
     func farTopics(of target: MeshCluster.Target) -> [ViewTopic] {
         guard let datacenter = self.farDatacenter(of: target), self.datacenters.contains(datacenter) else { return [] }
+        if target.relay == .datacenter { return [] }
         let service: String = target.service.service
         var topics: [ViewTopic] = [.meshService(named: service)]
         // A terminating gateway counts only while an instance behind it is healthy.
@@ -63,7 +64,8 @@ extension ProxyCore {
     /// The saved rows stand in at once, so an Envoy that connects again keeps its endpoints.
     mutating func beginFarView(_ topic: ViewTopic) {
         self.catalog.far[topic] = FarView()
-        if let rows = self.saved.far?[topic.datacenter ?? ""]?[topic.local] { self.setRows(rows, of: topic) }
+        let saved: CachedViews? = if let name = topic.datacenter { self.saved.far?[name] } else { self.saved }
+        if let rows = saved?[topic.local] { self.setRows(rows, of: topic) }
     }
 
     /// - Parameter registry: nil if the first attempt has failed.
@@ -84,17 +86,24 @@ extension ProxyCore {
         let rows: [ServiceHealth] =
             if case .meshService = topic.local {
                 registry.meshEndpoints(of: name).value
+            } else if topic.local == .meshGateways {
+                registry.meshGateways()
             } else {
                 registry.health(ofService: name).value.filter { $0.service.kind.isEmpty && !$0.service.isMeshNative }
             }
+        let isFar: Bool = topic.datacenter != nil
         self.catalog.far[topic] = FarView(
-            registry: registry, instances: rows.compactMap { CatalogService.Instance($0, isFar: true) })
-        self.reportHostNames(among: rows.map { $0.translated(if: true) }, of: name, as: .farInstances(topic))
+            registry: registry, instances: rows.compactMap { CatalogService.Instance($0, isFar: isFar) })
+        self.reportHostNames(
+            among: rows.map { $0.translated(if: isFar) }, of: name.isEmpty ? rows.first?.service.name ?? "" : name,
+            as: .farInstances(topic))
     }
 
     func keepFarViews(in views: inout CachedViews) {
+        if let registry = self.catalog.far[.meshGateways]?.registry { views.keep(registry, of: .meshGateways) }
         for name in self.datacenters.sorted() {
             var kept = CachedViews()
+            if self.catalog.silent.contains(name) { kept.isSilent = true }
             for (topic, view) in self.catalog.far where topic.datacenter == name {
                 if let registry = view.registry { kept.keep(registry, of: topic.local) }
             }

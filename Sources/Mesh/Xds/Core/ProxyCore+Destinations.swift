@@ -24,12 +24,15 @@ enum InstanceFilter: Sendable {
     }
 }
 
+/// A target's healthy instances, and the gateways that lead to it by its server name.
+typealias TargetEndpoints = (own: [MeshInstance], gateways: [MeshInstance])
+
 /// Where a cluster leads.
 struct Reach: Sendable {
     var endpoints: EncodedResource
     /// All instances, if some of them have a host name as address. Only services outside of the mesh may.
     var hosts: [MeshInstance]
-    /// The server name that some endpoints need: that of the target to which terminating gateways lead, or an `ExternalSNI`.
+    /// The server name that some endpoints need: that of the target to which gateways lead, or an `ExternalSNI`.
     var serverName: String?
     /// The first target with an instance.
     var active: Int?
@@ -102,6 +105,7 @@ extension ProxyCore {
         self.clear(.filter(cluster))
         self.clear(.filterBudget(cluster))
         self.clear(.endpoints(cluster))
+        self.clear(.meshGateways(cluster))
         self.setNames([], far: [], of: cluster)
     }
 
@@ -145,7 +149,8 @@ extension ProxyCore {
                 names.formUnion(self.gateways(to: service))
             }
         }
-        self.setNames(names.sorted(), far: targets.flatMap(self.farTopics), of: cluster)
+        self.setNames(
+            names.sorted(), far: targets.flatMap(self.farTopics) + targets.flatMap(self.gatewayTopics), of: cluster)
         self.refreshEndpoints(cluster)
     }
 
@@ -194,6 +199,7 @@ extension ProxyCore {
             from: &instances, of: destination.targets.filter { self.farDatacenter(of: $0) == nil })
         let candidates: [[CatalogService.Instance]] = destination.targets.map { target in
             guard let datacenter = self.farDatacenter(of: target) else { return instances }
+            if target.relay == .datacenter { return [] }
             var far: [CatalogService.Instance] = self.farTopics(of: target).flatMap {
                 self.catalog.far[$0]?.instances ?? []
             }
@@ -204,11 +210,8 @@ extension ProxyCore {
             return far
         }
         var groups = self.endpoints(of: destination, named: cluster, visibility, among: candidates)
-        // A cluster has one server name, and a gateway takes it for the service that is meant. Sidecars ignore it. So gateways
-        // count only for the first target that needs a name.
-        let leading: Int? = groups.indices.first {
-            !groups[$0].gateways.isEmpty || !groups[$0].own.isEmpty && destination.targets[$0].externalName != nil
-        }
+        problems.formUnion(self.useMeshGateways(in: &groups, of: cluster, visibility))
+        let leading: Int? = self.leadingTarget(among: destination.targets, groups)
         for position in groups.indices where position != leading { groups[position].gateways = [] }
         let lists = groups.map { $0.own + $0.gateways }
         // An empty list would fail the calls to a new target for one round trip. The shell ends this wait.
@@ -225,7 +228,10 @@ extension ProxyCore {
         }
         do {
             var endpoints = try EncodedResource.endpoints(of: cluster, inOrder: lists.map { $0.filter { !$0.hasName } })
-            if isWritten || !hosts.isEmpty { endpoints.isEmptyList = false }
+            // A mesh gateway has clusters that nobody calls, and a missing gateway has its own problem.
+            let isExplained: Bool =
+                destination.targets.first?.relay != nil || self.problems.raised[.meshGateways(cluster)] != nil
+            if isWritten || !hosts.isEmpty || isExplained { endpoints.isEmptyList = false }
             self.clear(.endpoints(cluster))
             var reach = Reach(
                 endpoints: endpoints, hosts: hosts, serverName: serverName,
@@ -246,12 +252,23 @@ extension ProxyCore {
         }
     }
 
+    /// A cluster has one server name, and a gateway takes it for the service that is meant. Sidecars ignore it. So gateways
+    /// count only for the first target that needs a name. A silent datacenter may be gone, so its mesh gateways come last.
+    private func leadingTarget(among targets: [MeshCluster.Target], _ groups: [TargetEndpoints]) -> Int? {
+        let named: [Int] = groups.indices.filter {
+            !groups[$0].gateways.isEmpty || !groups[$0].own.isEmpty && targets[$0].externalName != nil
+        }
+        return named.first {
+            targets[$0].gatewayMode == .direct || !self.catalog.silent.contains(targets[$0].service.datacenter)
+        } ?? named.first
+    }
+
     /// The endpoints of each target. A target whose filter exceeds its budget has none.
     private mutating func endpoints(
         of destination: Destination, named cluster: String, _ visibility: CatalogVisibility,
         among candidates: [[CatalogService.Instance]]
-    ) -> [(own: [MeshInstance], gateways: [MeshInstance])] {
-        var groups: [(own: [MeshInstance], gateways: [MeshInstance])] = []
+    ) -> [TargetEndpoints] {
+        var groups: [TargetEndpoints] = []
         var problem: Problem?
         for (target, (filter, instances)) in zip(destination.targets, zip(destination.filters, candidates)) {
             let isShown: Bool = visibility.at(self.farDatacenter(of: target)).shows(service: target.service.service)
@@ -275,7 +292,7 @@ extension ProxyCore {
     /// The healthy instances of one target, and the terminating gateways that lead to it.
     private func endpoints(
         of target: MeshCluster.Target, _ filter: InstanceFilter, among instances: [CatalogService.Instance]
-    ) throws(FilterError) -> (own: [MeshInstance], gateways: [MeshInstance]) {
+    ) throws(FilterError) -> TargetEndpoints {
         let service = target.service.service
         func fitting(_ endpointKind: CatalogService.EndpointKind) throws(FilterError) -> [MeshInstance] {
             let healthy: [CatalogService.Instance] = instances.filter { $0.endpointKind == endpointKind }.compactMap {
@@ -303,13 +320,16 @@ extension ProxyCore {
     /// Logs which target has taken over.
     /// - Parameter position: of the target that gets the traffic. Nil if no target has an instance.
     private mutating func report(_ position: Int?, of cluster: String) {
-        guard let destination = self.catalog.destinations[cluster], let first = destination.targets.first else {
+        guard let destination = self.catalog.destinations[cluster], let first = destination.targets.first,
+            first.relay == nil
+        else {
             return
         }
         let before = destination.active
         self.catalog.destinations[cluster]?.active = position
         var details: [String: String] = ["service": first.service.service, "cluster": cluster]
         guard let position else {
+            if self.problems.raised[.meshGateways(cluster)] != nil { return }
             return self.direct(.log(.warning, "an upstream of proxies has no healthy instance in the mesh", details))
         }
         if position == before ?? 0 { return }

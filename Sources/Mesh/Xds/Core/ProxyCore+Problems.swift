@@ -24,6 +24,8 @@ extension ProxyCore {
         /// The registration or the resources of the proxy with this id.
         case registration(String)
         case encoding(String)
+        /// The services of the mesh gateway with this id.
+        case relayed(String)
         /// The upstreams of a service's transparent proxies.
         case callable(String)
         case leaf(String)
@@ -37,6 +39,7 @@ extension ProxyCore {
         case filter(String)
         case filterBudget(String)
         case endpoints(String)
+        case meshGateways(String)
         /// The instances under one of the catalog's names.
         case instances(String)
         case farInstances(ViewTopic)
@@ -79,14 +82,15 @@ extension ProxyCore {
 
     private func concerns(_ concern: Concern, _ id: String, _ proxy: Proxy) -> Bool {
         switch concern {
-        case .registration(let other), .encoding(let other): other == id
+        case .registration(let other), .encoding(let other), .relayed(let other): other == id
         case .callable(let service): proxy.registration.service == service && proxy.snapshot?.redirected != nil
         case .leaf(let service): self.needs.users(of: .source(.leaf(service))).contains(id)
         case .roots, .policy, .entry: true
         case .query(let call): proxy.queries.contains(call)
         case .certificate(let reference): self.needs.users(of: .certificate(reference)).contains(id)
         case .tokenKeys(let source): self.needs.users(of: .source(.tokenKeys(source))).contains(id)
-        case .filter(let cluster), .filterBudget(let cluster), .endpoints(let cluster): proxy.clusters[cluster] != nil
+        case .filter(let cluster), .filterBudget(let cluster), .endpoints(let cluster), .meshGateways(let cluster):
+            proxy.clusters[cluster] != nil
         case .farInstances(let topic): self.catalog.farTopics.users(of: topic).contains { proxy.clusters[$0] != nil }
         case .instances(let name): self.catalog.names.users(of: name).contains { proxy.clusters[$0] != nil }
         }
@@ -111,7 +115,8 @@ extension ProxyCore {
             "the agent does not get \($0.topic.text): \($0.error)"
         }
         for topic in proxy.clusters.keys.flatMap(self.catalog.farTopics.of) {
-            guard let error = self.problems.views[topic], let datacenter = topic.datacenter else { continue }
+            guard let error = self.problems.views[topic] else { continue }
+            let datacenter: String = topic.datacenter ?? self.identity.datacenter
             reasons.append("the agent does not get \(topic.local.text) from the datacenter \(datacenter): \(error)")
         }
         if self.secrets.trustDomain == nil {

@@ -20,6 +20,7 @@ extension ProxyCore {
         self.secrets.unclaimedKeys = Set(self.secrets.tokenKeys.keys)
         self.chains = views.chains ?? [:]
         self.datacenters = Set((views.far ?? [:]).keys)
+        self.catalog.silent = self.datacenters.filter { views.far?[$0]?.isSilent == true }
     }
 
     /// The catalog alone counts from the next state of each topic on.

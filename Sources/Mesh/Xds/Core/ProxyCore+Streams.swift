@@ -124,6 +124,7 @@ extension ProxyCore {
         self.updateNeeds(of: id)
         self.clear(.registration(id))
         self.clear(.encoding(id))
+        self.clear(.relayed(id))
     }
 
     // MARK: - Metrics
@@ -143,7 +144,7 @@ extension ProxyCore {
         }
         for cluster in snapshot.clusters {
             // Envoy counts for a whole cluster. So calls that fail over count for the target that they were meant for.
-            guard let target = cluster.targets.first else { continue }
+            guard let target = cluster.targets.first, target.relay == nil else { continue }
             let pair = TrafficPair(
                 source: snapshot.identity.service.asciiLowercased, destination: target.service.service.asciiLowercased,
                 subset: target.subset.asciiLowercased)

@@ -22,6 +22,8 @@ extension ProxyCore {
         /// The topics of other datacenters that each cluster needs.
         var farTopics = Needs<ViewTopic>()
         var far: [ViewTopic: FarView] = [:]
+        /// The datacenters with mesh gateways whose rows are no longer confirmed.
+        var silent: Set<String> = []
     }
 
     /// Keeps the reason why a topic is unknown. Nil means that a state has come again.
@@ -91,13 +93,16 @@ extension ProxyCore {
     }
 
     public mutating func update(_ registry: Registry?, instancesOf name: String) -> [ProxyDirective] {
+        let gateways: Set<String> = self.needs.users(of: .portNames)
+        self.work.unassembled.formUnion(gateways.filter { self.proxies[$0]?.resources == nil })
         // If the instances are unknown, send nothing. The proxies then continue with the instances that they have.
         guard let before = self.catalog.services[name], let registry = registry ?? self.saved[.service(named: name)]
-        else { return [] }
+        else { return self.finish() }
         let service = CatalogService(registry.health(ofService: name).value + self.awaited(name, in: registry))
         self.catalog.services[name] = service
         self.reportHostNames(among: service.all, of: name, as: .instances(name))
         self.outdateRedirected(for: service, before: before)
+        if service.portNames != before.portNames { self.work.outdated.formUnion(gateways) }
         self.work.isUnsaved = true
         for cluster in self.catalog.names.users(of: name).sorted() { self.refreshEndpoints(cluster) }
         return self.finish()

@@ -28,7 +28,7 @@ struct CatalogVisibility: Sendable {
         facts.hidden = Set(whole.upstreams.map(\.service.asciiLowercased).filter { !self.shows(service: $0) })
         var snapshot = facts.hidden.isEmpty ? whole : make(facts)
         // A server has applied the rights to the result of a query, which may have a token of its own.
-        for cluster in snapshot.clusters where !cluster.isOfQuery {
+        for cluster in snapshot.clusters where !cluster.isOfQuery && cluster.targets.first?.relay == nil {
             guard let service = cluster.targets.first?.service.service, !self.shows(service: service) else { continue }
             snapshot.hiddenClusters.insert(cluster.name)
             snapshot.problems.append(Self.problem(hiding: service))

@@ -61,6 +61,8 @@ public struct ProxyCore: Sendable {
         case certificate(CertificateReference)
         /// The proxy's tokens may not see the whole catalog.
         case ownEndpoints
+        /// The proxy is a mesh gateway.
+        case portNames
     }
 
     struct Proxy {
@@ -98,6 +100,7 @@ public struct ProxyCore: Sendable {
             sources += self.queries.map(ProxySource.query)
             var needs: [Need] = sources.map(Need.source) + self.clusters.keys.sorted().map(Need.cluster)
             needs += (self.snapshot?.gatewayCertificates ?? []).map(Need.certificate)
+            if self.registration.kind == .meshGateway { needs.append(.portNames) }
             return needs + (self.visibility.isLimited ? [.ownEndpoints] : [])
         }
     }
@@ -143,7 +146,7 @@ public struct ProxyCore: Sendable {
             switch need {
             case .source(let source): self.unfollow(source)
             case .cluster(let cluster): self.removeDestination(cluster)
-            case .certificate, .ownEndpoints: break
+            case .certificate, .ownEndpoints, .portNames: break
             }
         }
     }
@@ -171,6 +174,7 @@ public struct ProxyCore: Sendable {
         case .far(let topic):
             (self.catalog.far[topic], self.problems.views[topic]) = (nil, nil)
             self.clear(.farInstances(topic))
+            if case .far(.meshGateways, let datacenter) = topic { self.catalog.silent.remove(datacenter) }
         case .query(let call):
             self.queryResults[call] = nil
             self.clear(.query(call))

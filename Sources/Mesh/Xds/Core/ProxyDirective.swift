@@ -33,7 +33,7 @@ public enum ProxySource: Hashable, Sendable {
     case leaf(String)
     /// The instances under one of the catalog's names, in lower case.
     case catalog(String)
-    /// The instances of a service in another datacenter.
+    /// The instances of a service in another datacenter, or the mesh gateways of any.
     case far(ViewTopic)
     /// The services of the mesh.
     case directory

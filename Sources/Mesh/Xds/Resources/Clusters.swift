@@ -28,7 +28,7 @@ extension ProxySnapshot {
         if self.registration.kind != .sidecar {
             cluster.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)
         }
-        try cluster.speak(settings.protocol)
+        try cluster.speak(settings.protocol, maxAge: settings.usesMeshGateways ? ProxyDefaults.relayedAge : nil)
         return cluster
     }
 
@@ -123,10 +123,17 @@ extension EnvoyCluster {
         }
     }
 
-    mutating func speak(_ protocol: ServiceProtocol) throws {
-        guard `protocol` == .http2 || `protocol` == .grpc else { return }
+    /// - Parameter maxAge: an older connection gets no new requests.
+    mutating func speak(_ protocol: ServiceProtocol, maxAge: Nanoseconds? = nil) throws {
         var options = EnvoyUpstreamHttpProtocolOptions()
-        options.explicitHTTPConfig.http2ProtocolOptions = EnvoyHttp2ProtocolOptions()
+        switch `protocol` {
+        case .tcp: return
+        case .http:
+            if maxAge == nil { return }
+            options.explicitHTTPConfig.httpProtocolOptions = EnvoyHttp1ProtocolOptions()
+        case .http2, .grpc: options.explicitHTTPConfig.http2ProtocolOptions = EnvoyHttp2ProtocolOptions()
+        }
+        if let maxAge { options.commonHTTPProtocolOptions.maxConnectionDuration = Google_Protobuf_Duration(maxAge) }
         self.typedExtensionProtocolOptions[EnvoyUpstreamHttpProtocolOptions.protoMessageName] =
             try Google_Protobuf_Any(encoding: options)
     }

@@ -24,6 +24,11 @@ enum MeshName {
         port.isEmpty ? self.cluster(identity) : "\(port).port.\(self.cluster(identity))"
     }
 
+    /// The server name of connections to a subset. "" means all instances.
+    static func serverName(_ identity: ServiceIdentity, subset: String) -> String {
+        ((subset.isEmpty ? "" : subset + ".") + self.cluster(identity)).asciiLowercased
+    }
+
     /// The cluster of one address in a service's `Destination`.
     static func cluster(_ identity: ServiceIdentity, address: String) -> String {
         "address-\(self.label(address))~\(self.cluster(identity))"
@@ -48,6 +53,9 @@ enum MeshName {
     /// The cluster of a terminating gateway for a service. Without the prefix, this is the cluster of the service's callers, whose
     /// endpoints are the gateways. The expressions for tags in the bootstrap expect such a prefix.
     static func outside(_ name: String) -> String { "outside~\(name)" }
+
+    /// The cluster of a mesh gateway for a server name. The callers' cluster of that name may have failover targets.
+    static func relayed(_ serverName: String) -> String { "gateway~\(serverName)" }
 
     /// The filter chain that refuses every connection.
     static let closed = "closed"

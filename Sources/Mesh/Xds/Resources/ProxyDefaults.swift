@@ -12,6 +12,9 @@ enum ProxyDefaults {
     static let handshakeTimeout = Nanoseconds.seconds(10)
     /// The timeout without data in either direction, for requests that have a time limit.
     static let idleTimeout = Nanoseconds.seconds(300)
+    /// How long a pooled connection through a mesh gateway gets new requests. The caller can't see that the instance or the second
+    /// gateway behind it has become unhealthy.
+    static let relayedAge: Nanoseconds = .seconds(10)
     /// The limits for an upstream: connections, requests that wait for a connection, and active requests.
     static let limit = 1024
     /// Envoy retries only three requests at a time by default, and lets the others fail.

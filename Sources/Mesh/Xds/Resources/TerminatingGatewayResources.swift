@@ -11,6 +11,18 @@ extension ProxySnapshot {
     func addTerminatingGateway(to services: [ExternalService], at place: MeshInstance.Place, _ set: inout ResourceSet)
         throws
     {
+        var chains: [EnvoyFilterChain] = []
+        for service in services {
+            set.insert(.cluster, try self.cluster(service))
+            chains.append(try self.chain(to: service, &set))
+        }
+        set.insert(.listener, try self.listener(byServerName: chains, at: place, clusters: services.map(\.cluster)))
+    }
+
+    /// The listener of a mesh or terminating gateway.
+    func listener(
+        byServerName chains: [EnvoyFilterChain], at place: MeshInstance.Place, clusters: [MeshCluster]
+    ) throws -> EncodedResource {
         var listener = EnvoyListener()
         listener.name = MeshName.listener("default", place.address, place.port)
         listener.address = self.listening(place.address, place.port)
@@ -18,13 +30,9 @@ extension ProxySnapshot {
         listener.keepAlive()
         listener.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)
         listener.listenerFilters = [try .serverNames()]
-        for service in services {
-            set.insert(.cluster, try self.cluster(service))
-            listener.filterChains.append(try self.chain(to: service, &set))
-        }
         // The port is open even without services, because health checks connect to it.
-        listener.filterChains.append(try self.closedChain())
-        set.insert(.listener, try EncodedResource(listener.name, listener, clusters: services.map(\.cluster.name)))
+        listener.filterChains = chains + [try self.closedChain()]
+        return try EncodedResource(listener.name, listener, clusters: clusters.map(\.name))
     }
 
     private func chain(to service: ExternalService, _ set: inout ResourceSet) throws -> EnvoyFilterChain {

@@ -31,9 +31,11 @@ class Datacenter(Cluster):
     #: The management token of the cluster that has made an invitation.
     inviters: ClassVar[dict[str, Token]] = {}
 
-    def __init__(self, folder: pathlib.Path, number: int, *, name: str = "", servers: int = 1, agents: int = 0) -> None:
+    def __init__(
+        self, folder: pathlib.Path, number: int, *, name: str = "", servers: int = 1, agents: int = 0, subnet: str = ""
+    ) -> None:
         self.name = name or f"dc{number}"
-        setting = Setting(servers=servers, agents=agents, tls=False, subnet=f"127.0.{number - 1}")
+        setting = Setting(servers=servers, agents=agents, tls=False, subnet=subnet or f"127.0.{number - 1}")
         config = {"datacenter": self.name, "acl": {"tokens": {"dns": DNS_SECRET}}}
         super().__init__(folder / f"dc{number}", setting, config)
         self.dns_secret = DNS_SECRET

@@ -36,7 +36,8 @@ enum SettingsTable {
         obeyed \#(path).Protocol "tcp"
         warned \#(path).Protocol "htp"
         obeyed \#(path).ConnectTimeoutMs 7
-        warned \#(path).MeshGateway.Mode "local"
+        obeyed \#(path).MeshGateway.Mode "local"
+        warned \#(path).MeshGateway.Mode "near"
         obeyed \#(path).BalanceOutboundConnections "exact_balance"
         \#(Self.limits(path + ".Limits"))
         harmful \#(path).Limits.MaxConnections 0
@@ -97,7 +98,7 @@ enum SettingsTable {
     static let exposed = #""Expose":{"Paths":[{"Path":"/h","LocalPathPort":8080,"ListenerPort":9000}]}"#
 
     static let exposure = #"""
-        warned MeshGateway.Mode "local"
+        obeyed MeshGateway.Mode "local"
         warned Expose.Checks true
         obeyed Expose.Paths.Path "/i"
         obeyed Expose.Paths.LocalPathPort 7
@@ -326,7 +327,9 @@ enum SettingsTable {
         obeyed Upstreams.LocalBindPort 7
         warned Upstreams.LocalBindPort 70000
         warned Upstreams.LocalBindSocketMode "0660"
-        warned Upstreams.MeshGateway.Mode "local"
+        obeyed Upstreams.MeshGateway.Mode "local"
+        warned Upstreams.MeshGateway.Mode "near"
+        warned MeshGateway.Mode "near"
         obeyed Upstreams.Config.protocol "tcp"
         obeyed Upstreams.Config.connect_timeout_ms 7
         obeyed Upstreams.Config.ConnectTimeoutMs 7
@@ -364,6 +367,7 @@ enum SettingsTable {
         warned Config.bind_address "10.0.0.7"
         warned Config.max_inbound_connections 7
         warned Expose {"Checks":true}
+        warned MeshGateway.Mode "local"
         warned Config.envoy_gateway_trusted_proxies ["10.0.0.0/8"]
         warned Config.envoy_gateway_trusted_hops 2
         warned Config.envoy_gateway_proxy_protocol true

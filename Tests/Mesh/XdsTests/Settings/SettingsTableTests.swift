@@ -36,6 +36,12 @@ struct SettingsTableTests {
         var subject: String { self.proxy ?? self.base.fields["Kind"]?.text ?? "" }
         var testDescription: String { "\(self.subject): \(self.verdict) \(self.path)" }
 
+        /// More entries for the scene. The mode of mesh gateways acts only on a target in another datacenter.
+        var context: [String] {
+            guard self.path.hasSuffix("MeshGateway.Mode") else { return [] }
+            return [#"{"Kind":"service-resolver","Name":"api","Failover":{"*":{"Datacenters":["dc2"]}}}"#]
+        }
+
         func covers(_ field: String) -> Bool {
             self.path == field || [.refused, .warned].contains(self.verdict) && field.hasPrefix(self.path + ".")
         }
@@ -105,6 +111,7 @@ struct SettingsTableTests {
         let sets = try values.map { value in
             var scene = SettingsScene(
                 #"{"Kind":"service-defaults","Name":"mail","Protocol":"tcp"}"#, HCLValue(json: value).json)
+            scene.entries += row.context
             scene.blocks["mail"] = #"{"DestinationServiceName":"mail","LocalServicePort":25}"#
             return try scene.snapshots().mapValues { try $0.resources().withGenerations() }
         }
@@ -141,6 +148,7 @@ struct SettingsTableTests {
 
     private static func scene(_ row: Row, _ value: JSONValue) throws -> (scene: SettingsScene, warnings: [String]) {
         var (scene, warnings) = (SettingsScene(), [String]())
+        scene.entries += row.context
         if let proxy = row.proxy {
             scene.blocks[proxy] = HCLValue(json: value).json
         } else {
