@@ -223,6 +223,12 @@ let modules: [Module] = [
             "NodeParts", "Threads", "Views", "AgentLink", "Replication", "PreparedQueries",
         ], products: [logging, protobuf]),
     Module(
+        path: "Cluster/Peering",
+        imports: [
+            "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "Files", "Cryptography", "Certificates",
+            "Transport", "ClusterAPI", "Audit", "NodeParts", "Federation",
+        ], products: [nioCore, nioSSL, logging], testProducts: [nioPosix]),
+    Module(
         path: "Cluster/Server",
         imports: [
             "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Diagnosis", "Files", "Threads",
@@ -331,7 +337,7 @@ let modules: [Module] = [
     Module(
         path: "FrontEnds/OperatorRoutes",
         imports: [
-            "Diagnosis", "Certificates", "Doctor",
+            "MeshPolicy", "Filter", "Diagnosis", "Certificates", "Doctor",
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
             "Backups", "RestorePreview", "Admission", "APIAnswers",
         ],
@@ -360,7 +366,8 @@ let modules: [Module] = [
     Module(
         path: "Migration/Migration",
         imports: [
-            "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "Cryptography",
+            "Replication", "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy",
+            "Cryptography",
             "Certificates", "WebClient", "ConsulGossip", "ClusterAPI", "Authentication", "RestorePreview",
             "HTTPAPI", "ConsulRecords", "ConsulImport", "Sockets", "Diagnosis", "MeshCA",
         ], products: [nioCore, nioPosix, nioSSL, logging], testImports: ["MessagePack"], testProducts: [protobuf]),
@@ -409,7 +416,7 @@ let modules: [Module] = [
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "ConsulGossip",
             "ConsulTakeover", "ConsulImport", "Migration", "Statsd", "Files", "Sockets", "APIModel", "RestorePreview",
-            "Allocator", "Fairness", "Federation",
+            "Allocator", "Fairness", "Federation", "Peering",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),
@@ -612,6 +619,7 @@ if Context.environment["SERAI_FUZZ"] != nil {
             },
             ["Units", "JSON", "APIModel", "Protocol"]
         ),
+        ("Peering", ["Rows/ExportedService.swift", "Rows/ExportSet.swift"], ["Units", "JSON", "Cryptography"]),
         ("HTTPAPI", ["JSON/JSON+ByteBuffer.swift", "Routes/RequestTarget.swift"], ["Units", "JSON", nioCore]),
     ]
     // Built for debugging, so that packages come fast; ours are optimized all the same.
@@ -632,6 +640,7 @@ if Context.environment["SERAI_FUZZ"] != nil {
         ("hcl", ["Units", "TextFiles", "HCL"]),
         ("filter", ["Units", "Filter"]),
         ("consul", ["Units", "JSON", "MessagePack", "ConsulRecords"]),
+        ("peering", ["Units", "Peering"]),
         ("der", ["Units", "Cryptography"]),
         ("x509", ["Units", "Cryptography", "Certificates"]),
         ("jwt", ["Units", "Cryptography", "Certificates", "AccessPolicy", "IdentityProviders"]),

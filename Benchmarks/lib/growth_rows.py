@@ -455,6 +455,7 @@ WITHOUT_ROW = {
     r"\S+ /v1/(agent/connect/(ca/.*|xds)|connect/ca/.*|internal/connect/.*|internal/ui/certificates/\*)"
     r"|\S+ /v1/acl/(bootstrap|replication|templated-polic.*)|GET /v1/internal/acl/(caller|index)": "of a fixed size",
     r"\S+ /v1/(operator|internal)/migration.*": "need a Consul",
+    r"\S+ /v1/(peering.*|(ex|im)ported-services)": "need a peer",
     r"\S+ /v1/operator/(datacenter/|join-token|shut-out).*": "rare, and read a bounded table",
     r"GET /v1/(event/list|internal/events)|\S+ /v1/internal/(traffic|removals|acl/(uses|dry-run))": "bounded tables",
     r"\S+ /v1/(agent/connect/(authorize|rules/\*)|acl/oidc/.*|internal/acl/(authorize|explain|outdated))"

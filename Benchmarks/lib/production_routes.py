@@ -37,6 +37,7 @@ UNMEASURED: dict[str, str] = {
     r"|\S+ /v1/agent/(force-leave|host|join|leave|(service/)?maintenance|reload|token).*"
     r"|PUT /v1/(coordinate/update|event/fire/\*)": "people call them, or programs now and then",
     r"GET /v1/agent/(monitor|metrics/stream)": "streams",
+    r"\S+ /v1/(peering.*|(ex|im)ported-services)": "Consul 1.8.7 has no peering",
     r"\S+ /v1/(acl/templated|agent/(version|metrics/cert)|connect/intentions/exact|operator/autopilot/state).*": (
         "Consul 1.8.7 lacks them"
     ),

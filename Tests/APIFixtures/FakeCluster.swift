@@ -39,6 +39,10 @@ public final class FakeCluster: FakeServer, FakeForwarder {
         var confirmed: Registry?
         var lateRefusals = 0
         var far: Registry?
+        var peerings: (any PeeringAPI)?
+        var imported: Result<Registry, ClusterError> = .failure(.noPath)
+        var isPeerSilent: Bool = false
+        var peerLooks: Int = 0
     }
 
     public let identity: LocalIdentity
@@ -85,6 +89,15 @@ public final class FakeCluster: FakeServer, FakeForwarder {
     /// Links dc2, whose views show this state.
     public func link(to far: Registry) { self.state.withLock { $0.far = far } }
     public var otherDatacenters: [String] { (self.source ?? self).state.withLock { $0.far == nil ? [] : ["dc2"] } }
+    /// The views of the peer east show this state, or fail.
+    public func setImports(_ rows: Result<Registry, ClusterError>, isSilent: Bool = false) {
+        self.state.withLock { ($0.imported, $0.isPeerSilent) = (rows, isSilent) }
+    }
+    public var peerNames: [String] { (try? self.imports(of: "east").get()) == nil ? [] : ["east"] }
+    /// How often this node was asked for a view of a peer.
+    public var peerLooks: Int { self.state.withLock { $0.peerLooks } }
+    public func set(peerings: any PeeringAPI) { self.state.withLock { $0.peerings = peerings } }
+    public var peerings: (any PeeringAPI)? { self.state.withLock { $0.peerings } }
     public func loseViews() { self.state.withLock { $0.hasViews = false } }
     /// The server has a leader, but may not show its state yet.
     public func starts() { self.state.withLock { $0.isStarting = true } }
@@ -228,6 +241,10 @@ public final class FakeCluster: FakeServer, FakeForwarder {
         if self.isServer, topic.datacenter == nil {
             return TopicView(view: try await self.view(.stale, timeout: timeout), wasThere: true)
         }
+        if let peer = Place.peer(of: topic.datacenter) {
+            self.state.withLock { $0.peerLooks += 1 }
+            if case .failure(let error) = self.imports(of: peer) { throw error }
+        }
         guard let found = self.followedView(of: topic) else { throw .noServers }
         return found
     }
@@ -236,15 +253,25 @@ public final class FakeCluster: FakeServer, FakeForwarder {
         self.followedView(of: topic).flatMap { $0.wasThere ? $0 : nil }
     }
 
+    private func imports(of peer: String) -> Result<Registry, ClusterError> {
+        guard peer == "east" else { return .failure(.noPath) }
+        return (self.source ?? self).state.withLock { $0.imported }
+    }
+
     private func followedView(of topic: ViewTopic) -> TopicView? {
         let (hasViews, wasThere) = self.state.withLock { ($0.hasViews, $0.viewsWereThere) }
-        let whole: Registry? =
+        var whole: Registry? =
             topic.datacenter == nil ? self.source?.committed : (self.source ?? self).state.withLock { $0.far }
+        var isSilent: Bool = false
+        if let peer = Place.peer(of: topic.datacenter) {
+            whole = try? self.imports(of: peer).get()
+            isSilent = (self.source ?? self).state.withLock { $0.isPeerSilent }
+        }
         guard let registry = whole, hasViews else { return nil }
         var rows = PartialRegistry()
         guard let bytes = registry.part(topic).difference(from: nil, bytesMax: 1 << 20), (try? rows.apply(bytes)) != nil
         else { return nil }
-        let view = ReadView(registry: rows.registry, lastContact: self.viewAge, knownLeader: true)
+        let view = ReadView(registry: rows.registry, lastContact: self.viewAge, knownLeader: !isSilent)
         return TopicView(view: view, wasThere: wasThere)
     }
 

@@ -198,7 +198,8 @@ extension Registry {
 
 extension Intention: ProtectedRow {
     public func isVisible(to caller: Caller) -> Bool {
-        caller.permits(.read(.intention, self.source)) || caller.permits(.read(.intention, self.destination))
+        self.peer == nil && caller.permits(.read(.intention, self.source))
+            || caller.permits(.read(.intention, self.destination))
     }
 }
 

@@ -1,3 +1,4 @@
+import Registry
 import Units
 
 /// The sender of a request, with its rights. Every interface (HTTP, DNS, xDS, other nodes) identifies the caller once and
@@ -59,11 +60,35 @@ public final class Caller: Sendable {
     /// Somebody who is not identified yet.
     public static let nobody = Caller(.anonymous, rights: AccessRights([], defaultPolicy: .deny))
 
-    /// The caller with its rights in another datacenter. Nil and "" stand for this one.
-    public func at(_ datacenter: String?) -> Caller {
-        guard !self.far.isEmpty, let datacenter, !datacenter.isEmpty else { return self }
-        return self.far[datacenter] ?? self.far[""] ?? self
+    /// The caller with its rights at a `Place`. Nil and "" stand for this datacenter.
+    ///
+    /// Rules name only our own nodes and services. So a caller sees all rows of a peer, or none.
+    public func at(_ place: String?) -> Caller {
+        guard let place, !place.isEmpty else { return self }
+        guard Place.peer(of: place) != nil else { return self.far[place] ?? self.far[""] ?? self }
+        if self.seesCatalog { return self }
+        return Caller(
+            self.kind, accessor: self.accessor, label: self.label, method: self.method, expiration: self.expiration,
+            rights: self.permits(Self.importNeed) ? Self.catalogReader : Self.nobody.rights)
     }
+
+    /// Shows the rows of peers to a caller that does not see the whole catalog.
+    public static let importNeed: AccessQuestion = .init(.write, .service, .any)
+
+    /// What the record of used rights notes for a read of a peer's rows. It must not suggest a permission to write.
+    public var importUses: [AccessQuestion] {
+        let isService: Bool = self.rights.parts.contains { part in
+            part.rules.rules.contains { $0.resource == .service && $0.level == .write }
+        }
+        if isService || !self.seesCatalog { return [] }
+        return [AccessQuestion(.read, .node, .all), AccessQuestion(.read, .service, .all)]
+    }
+
+    private static let catalogReader: AccessRights = {
+        let all: AccessRules.Match = .beginning(ByteKey([]))
+        let rules = AccessRules([.init(.node, all, .read), .init(.service, all, .read)])
+        return AccessRights([AccessRights.Part(AccessSource(name: "imported services"), rules)], defaultPolicy: .deny)
+    }()
 
     /// - Parameter now: nanoseconds since 1970.
     public func isExpired(at now: UInt64) -> Bool { self.expiration.map { $0 <= now } ?? false }

@@ -10,7 +10,9 @@ extension ViewTopic {
         case .keys: false
         case .far(let topic, _): topic.crossesLinks
         case .documents(let kinds):
-            kinds.allSatisfy { $0 == VirtualAddress.kind || ConfigEntry.Kind(rawValue: $0) != nil }
+            kinds.allSatisfy {
+                $0 == VirtualAddress.kind || $0 == Registry.peeringKind || ConfigEntry.Kind(rawValue: $0) != nil
+            }
         }
     }
 }

@@ -3,8 +3,10 @@ extension Secret {
     private typealias Bytes = ArraySlice<UInt8>
 
     /// The beginnings of join tokens, JWTs, and the tokens of Vault.
-    private static let marks: [[UInt8]] = ["serai-agent-", "serai-server-", "serai-datacenter-", "eyJ", "hvs.", "hvb."]
-        .map { Array($0.utf8) }
+    private static let marks: [[UInt8]] = [
+        "serai-agent-", "serai-server-", "serai-datacenter-", "serai-peering-", "eyJ", "hvs.", "hvb.",
+    ]
+    .map { Array($0.utf8) }
 
     /// The path for an error. A UUID alone is probably an ACL token.
     public static func shown(path: String) -> String {

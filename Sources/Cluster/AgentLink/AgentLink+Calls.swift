@@ -250,6 +250,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
         min(1 + self.state.withLock { $0.core.spreadTime }.rawValue / 2_000_000_000, 5)
     }
     public var otherDatacenters: [String] { self.state.withLock { $0.datacenters } }
+    public var peerNames: [String] { self.state.withLock { $0.peers } }
     public var primaryDatacenter: String? { self.state.withLock { $0.primary.isEmpty ? nil : $0.primary } }
 
     public var isInCatalog: Bool { self.state.withLock { $0.core.isInCatalog } }

@@ -124,6 +124,7 @@ extension AgentLink {
                 self.state.withLock {
                     ($0.trust.step, $0.hasRemovals) = (response.ack.trustStep, response.ack.removalsWait)
                     $0.datacenters = response.ack.datacenters
+                    $0.peers = response.ack.farAges.keys.compactMap(Place.peer).sorted()
                     $0.primary = response.ack.primaryDatacenter
                 }
                 self.learn(shutOut: response.ack.shutOut.suffix(GenerationGate.ignoredMax).map { NodeID($0) })

@@ -72,6 +72,7 @@ public final class AgentLink: Sendable {
         var hasFailed: Bool = false
         var hasRemovals: Bool = false
         var datacenters: [String] = []
+        var peers: [String] = []
         var primary: String = ""
         /// The last answer to `nodeCatalog`. A server does not send the same rows again.
         var catalog: PeerNodeCatalog = PeerNodeCatalog()
@@ -136,7 +137,9 @@ public final class AgentLink: Sendable {
             if let credentials = files.credentials { try link.use(credentials) }
             link.begin()
             // Until a server responds, the saved views tell which datacenters are linked.
-            link.state.withLock { $0.datacenters = saved?.datacenters ?? [] }
+            let places: [String] = saved?.datacenters ?? []
+            link.state.withLock { $0.datacenters = places.filter { Place.peer(of: $0) == nil } }
+            link.state.withLock { $0.peers = places.compactMap(Place.peer) }
             link.state.withLock { $0.saving = Task { await link.saveViews(in: file) } }
             return link
         } catch let error as StartError {

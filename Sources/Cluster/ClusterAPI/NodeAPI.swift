@@ -67,6 +67,8 @@ public protocol NodeAPI: Sendable {
 
     /// The linked datacenters as far as this node knows, the nearest first.
     var otherDatacenters: [String] { get }
+    /// The names of the open peerings as far as this node knows.
+    var peerNames: [String] { get }
     /// Nil unless this node knows that its datacenter is a secondary.
     var primaryDatacenter: String? { get }
 
@@ -96,6 +98,7 @@ public protocol NodeAPI: Sendable {
 
 extension NodeAPI {
     public var otherDatacenters: [String] { [] }
+    public var peerNames: [String] { [] }
     public var primaryDatacenter: String? { nil }
 
     public func isLinked(to datacenter: String) -> Bool { self.otherDatacenters.contains(datacenter) }

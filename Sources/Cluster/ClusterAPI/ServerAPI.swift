@@ -40,6 +40,9 @@ public protocol ServerAPI: NodeAPI, AnyObject {
         completion: @escaping @Sendable (Result<Void, ClusterError>) -> Void
     ) -> @Sendable () -> Void
 
+    /// Nil unless the server runs.
+    var peerings: (any PeeringAPI)? { get }
+
     /// Throws `noPath` if there is no link with this name.
     func catalog(of datacenter: String) throws(ClusterError) -> any FarCatalog
 
@@ -78,6 +81,7 @@ public protocol ServerAPI: NodeAPI, AnyObject {
 // A server has the whole state, so it has every topic of its own datacenter.
 extension ServerAPI {
     public var answerer: ClusterAnswerer { .here(self) }
+    public var peerings: (any PeeringAPI)? { nil }
 
     public func catalog(of datacenter: String) throws(ClusterError) -> any FarCatalog { throw .noPath }
 

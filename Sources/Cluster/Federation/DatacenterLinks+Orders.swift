@@ -44,13 +44,13 @@ extension DatacenterLinks {
         var request = JoinRequest(secret: token.secret, own: try self.own(at: addresses), isTrial: true)
         (request.hasAccessControl, request.own.promotion) = (self.access != .off, nil)
         let address: String = try await self.find(primary)
-        let _: JoinResponse = try await self.visit(primary, at: address, PeerRequest(.join, request))
+        let _: JoinResponse = try await self.ports.visit(primary, at: address, PeerRequest(.join, request))
         var store: DocumentStore = store
         store.alongside = try await self.firstPosition(of: primary.name, replaces: replaces)?.commands() ?? []
         try await store.prepareServers(for: Registry.linksLevel)
         request.isTrial = false
         do throws(ClusterError) {
-            let response: JoinResponse = try await self.visit(primary, at: address, PeerRequest(.join, request))
+            let response: JoinResponse = try await self.ports.visit(primary, at: address, PeerRequest(.join, request))
             primary.learn(from: response.own)
             try await self.change(store) { membership throws(ClusterError) in
                 try membership.join(primary)
@@ -70,7 +70,7 @@ extension DatacenterLinks {
         }
         do throws(ClusterError) {
             let told: Link = before.successor ?? primary
-            let _: NoContent = try await self.visit(told, at: self.find(told), PeerRequest(.leave, NoContent()))
+            let _: NoContent = try await self.ports.visit(told, at: self.find(told), PeerRequest(.leave, NoContent()))
         } catch {
             let advice: String = "run serai datacenter remove \(self.name) there"
             guard isForced else {
@@ -114,48 +114,7 @@ extension DatacenterLinks {
         }
     }
 
-    // MARK: - Calls that need no link
-
-    /// The first of a datacenter's addresses at which a server with a leader responds.
     func find(_ link: Link) async throws(ClusterError) -> String {
-        var failures: [String] = []
-        let found: String? = await withTaskGroup(of: (address: String, failure: String?).self) { group in
-            for address in link.dialed {
-                group.addTask {
-                    do throws(ClusterError) {
-                        let ping = PeerRequest(.ping, NoContent())
-                        let _: NoContent = try await self.visit(link, at: address, ping, timeout: .seconds(4))
-                        return (address, nil)
-                    } catch {
-                        return (address, "\(error)")
-                    }
-                }
-            }
-            defer { group.cancelAll() }
-            for await (address, failure) in group {
-                guard let failure else { return address }
-                failures.append(failure)
-            }
-            return nil
-        }
-        if let found { return found }
-        throw .refused(
-            .unavailable,
-            "\(self.name) reaches no server of \(link.name) (\(failures.sorted().joined(separator: "; "))). "
-                + "The servers of both must reach each other's server port")
-    }
-
-    private func visit<Message: Decodable>(
-        _ link: Link, at address: String, _ request: PeerRequest, timeout: Duration = .seconds(10)
-    ) async throws(ClusterError) -> Message {
-        let pool: PeerPool = self.ports.pool(for: LinkTrust(isVisit: true) { link.refusal(of: $0) })
-        defer { pool.shutdown() }
-        let response: PeerResponse
-        do throws(TransportError) {
-            response = try await pool.connection(to: address).call(request, timeout: timeout)
-        } catch {
-            throw .refused(.unavailable, error.text(at: address))
-        }
-        return try response.linkMessage()
+        try await self.ports.find(link, advice: "The servers of both must reach each other's server port")
     }
 }

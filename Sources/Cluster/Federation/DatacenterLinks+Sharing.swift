@@ -11,6 +11,8 @@ import Units
 /// The other parts of a server that the copy needs.
 public protocol SharingPorts: Sendable {
     func isMigrating(_ state: Registry) -> Bool
+    /// The primary of a federated Consul, until all of its datacenters have finished their migrations.
+    func primaryOfConsul(_ state: Registry) -> String?
     func isAuthorityInUse(_ state: Registry) -> Bool
     /// Saves a backup of the present state, and returns its path.
     func keepState() async throws(ClusterError) -> String
@@ -114,6 +116,12 @@ extension DatacenterLinks {
         if let successor = membership.successor {
             reason = "\(successor.name) was promoted to be the primary: \(CopyFollower.remedy)"
         } else if status == nil, let primary = membership.primary {
+            // The mirror of Consul writes the shared records until the finish.
+            if let others = self.sharing.ports.withLock({ $0 }), let state = self.ports.currentView?.registry,
+                others.isMigrating(state)
+            {
+                return nil
+            }
             let resume: String = primary.isSuspended ? "serai datacenter resume \(primary.name), and then " : ""
             reason =
                 "a backup has brought the link to \(primary.name): run \(resume)serai datacenter accept, or else serai datacenter leave -force"
@@ -148,10 +156,20 @@ extension DatacenterLinks {
 
     // MARK: - Orders
 
-    /// The position that a join stores. Nil if the join only repairs the link of a secondary.
+    /// The position that a join stores. Nil if the join only repairs the link of a secondary, or if the finish of a
+    /// migration will store it.
     func firstPosition(of primary: String, replaces: Bool) async throws(ClusterError) -> CopyPosition? {
         let state: Registry = try await self.ports.view(.default, timeout: .seconds(10)).registry
         if state.primaryDatacenter == primary { return nil }
+        if let others = self.sharing.ports.withLock({ $0 }), others.isMigrating(state),
+            let wanted = others.primaryOfConsul(state)
+        {
+            if wanted == primary { return nil }
+            throw .refused(
+                .conflict,
+                "Consul's primary is \(wanted): make the token there, and join at the others. "
+                    + "If they differ in primary_datacenter, correct that in Consul, and run serai migrate start again")
+        }
         var own: [String] = CopyFollower.ownRecords(in: state).lines
         if try self.demandNoMigration().isAuthorityInUse(state) { own.insert("the mesh's CA and trust domain", at: 0) }
         guard replaces || own.isEmpty else {
@@ -210,6 +228,10 @@ extension DatacenterLinks {
         let before: Membership = try await self.read()
         var trial: Membership = before
         try trial.promote()
+        let others: any SharingPorts = try self.demandNoMigration()
+        if !isForced, let state = self.ports.currentView?.registry, others.primaryOfConsul(state) != nil {
+            throw .refused(.conflict, "finish the migration from Consul in all datacenters first")
+        }
         let isCurrent: Bool =
             await self.sharing.follower.check(over: self, until: SystemClock.now() + .seconds(10)) == true
         // A member that was removed a moment ago must not stay.

@@ -52,30 +52,35 @@ extension DatacenterLinks: DatacenterAPI {
         }
     }
 
-    /// Servers show certificates of the new CA from `switching` on. Each link must have stored its pin before that.
     public var keyWaits: [KeyStatus.Wait] {
-        let authority: CertificateAuthority = self.ports.authority
-        let pins: Set<String> = Set(authority.trustedPins)
-        return self.contacts.filter { !$0.link.isSuspended }.compactMap { contact in
+        self.contacts.filter { !$0.link.isSuspended }.compactMap { contact in
             let reach: Reachability = contact.reach
-            let (node, stored): (String, [String]) = (
-                DatacenterStatus.nodeName(of: contact.link.name), reach.best?.storedPins ?? []
-            )
-            let state: DatacenterStatus.State = reach.state(at: SystemClock.now())
-            switch authority.secret.step {
-            case .switching: return nil
-            case nil:
-                let waits: Bool = state == .active && !pins.isSuperset(of: stored)
-                return waits ? KeyStatus.Wait(node, isServer: false, "still trusts the old CA") : nil
-            case .prepared, .sharing, .issuing:
-                if pins.isSubset(of: stored) { return nil }
-                let isMissing: Bool = state == .failing || state == .leaderless
-                return KeyStatus.Wait(
-                    node, isServer: false,
-                    isMissing
-                        ? "can't store the new CA: serai datacenter list shows why" : "has not stored the new CA yet",
-                    isMissing: isMissing)
-            }
+            return self.ports.keyWait(
+                for: contact.link.name, reach.state(at: SystemClock.now()), stored: reach.best?.storedPins ?? [],
+                command: "serai datacenter list")
+        }
+    }
+}
+
+extension FederationPorts {
+    /// Servers show certificates of the new CA from `switching` on. Each link must have stored its pin before that.
+    public func keyWait(for place: String, _ state: DatacenterStatus.State, stored: [String], command: String)
+        -> KeyStatus.Wait?
+    {
+        let authority: CertificateAuthority = self.authority
+        let (node, pins): (String, Set<String>) = (DatacenterStatus.nodeName(of: place), Set(authority.trustedPins))
+        switch authority.secret.step {
+        case .switching: return nil
+        case nil:
+            let waits: Bool = state == .active && !pins.isSuperset(of: stored)
+            return waits ? KeyStatus.Wait(node, isServer: false, "still trusts the old CA") : nil
+        case .prepared, .sharing, .issuing:
+            if pins.isSubset(of: stored) { return nil }
+            let isMissing: Bool = state == .failing || state == .leaderless
+            return KeyStatus.Wait(
+                node, isServer: false,
+                isMissing ? "can't store the new CA: \(command) shows why" : "has not stored the new CA yet",
+                isMissing: isMissing)
         }
     }
 }

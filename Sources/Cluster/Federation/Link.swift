@@ -20,7 +20,7 @@ public struct Link: Codable, Sendable, Equatable {
     /// Set while it says that a promotion has made it the primary: the number of that promotion.
     public var promotion: UInt32?
 
-    static let addressesMax: Int = 16
+    public static let addressesMax: Int = 16
 
     public init(name: String, id: String, cluster: String, pins: [String]) {
         (self.name, self.id, self.cluster, self.pins) = (name, id, cluster, pins)
@@ -56,7 +56,7 @@ public struct Link: Codable, Sendable, Equatable {
     }
 
     /// Bounds what another cluster can put into this one's log.
-    var isWellFormed: Bool {
+    public var isWellFormed: Bool {
         Self.isName(self.name) && (1...2).contains(self.pins.count)
             && Self.areAddresses(self.addresses) && Self.areAddresses(self.servers.map(\.address))
             && ([self.id, self.cluster] + self.pins + self.servers.flatMap { [$0.name, $0.id] }).allSatisfy {
@@ -69,14 +69,14 @@ public struct Link: Codable, Sendable, Equatable {
             && text.utf8.allSatisfy("abcdefghijklmnopqrstuvwxyz0123456789-_".utf8.contains)
     }
 
-    static func areAddresses(_ texts: [String]) -> Bool {
+    public static func areAddresses(_ texts: [String]) -> Bool {
         texts.count <= Self.addressesMax && texts.allSatisfy { $0.utf8.count <= 300 && (try? PeerAddress($0)) != nil }
     }
 }
 
 /// Records, tokens and the messages of a link are JSON. Equal values have equal bytes.
-enum LinkJSON {
-    static func bytes(_ value: some Encodable) -> [UInt8] {
+public enum LinkJSON {
+    public static func bytes(_ value: some Encodable) -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let data: Data? = try? encoder.encode(value)
@@ -85,7 +85,7 @@ enum LinkJSON {
         return [UInt8](data ?? Data())
     }
 
-    static func value<Value: Decodable>(_ bytes: some Collection<UInt8>) -> Value? {
+    public static func value<Value: Decodable>(_ bytes: some Collection<UInt8>) -> Value? {
         bytes.count > 1 << 20 ? nil : try? JSONDecoder().decode(Value.self, from: Data(bytes))
     }
 }

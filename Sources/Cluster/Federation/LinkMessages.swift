@@ -57,7 +57,9 @@ struct JoinResponse: Codable, Sendable {
     var roster: Membership.Roster
 }
 
-struct NoContent: Codable, Sendable {}
+public struct NoContent: Codable, Sendable {
+    public init() {}
+}
 
 extension PeerRequest {
     init(_ method: LinkMethod, _ body: some Encodable) {
@@ -67,12 +69,12 @@ extension PeerRequest {
 }
 
 extension PeerResponse {
-    init(linkMessage: some Encodable) {
+    public init(linkMessage: some Encodable) {
         self.init()
         self.http.body = Data(LinkJSON.bytes(linkMessage))
     }
 
-    func linkMessage<Message: Decodable>() throws(ClusterError) -> Message {
+    public func linkMessage<Message: Decodable>() throws(ClusterError) -> Message {
         guard self.error.isEmpty else { throw RefusalWire.refusal(self) }
         guard let message: Message = LinkJSON.value(self.http.body) else {
             throw .refused(.failed, "its response can't be read")
@@ -83,7 +85,7 @@ extension PeerResponse {
 
 extension TransportError {
     /// The text with the address, which some errors lack.
-    func text(at address: String) -> String {
+    public func text(at address: String) -> String {
         switch self {
         case .refused(_, _, .distrusted): "\(self) (a clock is wrong, or that server has an older version)"
         case .unreachable, .refused: "\(self)"

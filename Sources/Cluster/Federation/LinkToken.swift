@@ -14,18 +14,17 @@ public struct LinkToken: Codable, Sendable {
 
     public init(for name: String, primary: Link) {
         (self.name, self.primary) = (name, primary)
-        self.secret = Hex.encode((0..<32).map { _ in UInt8.random(in: .min ... .max) })
+        self.secret = Self.newSecret()
     }
 
     /// The primary stores only this hash. It becomes the id of the link.
     public var id: String { Self.id(of: self.secret) }
 
-    static func id(of secret: String) -> String { Hex.encode(SHA256.hash(secret.utf8).bytes) }
+    public static func newSecret() -> String { Hex.encode((0..<32).map { _ in UInt8.random(in: .min ... .max) }) }
 
-    public var text: String {
-        let body: [UInt8] = LinkJSON.bytes(self)
-        return Self.prefix + Base64URL.encode(body + SHA256.hash(body).bytes.prefix(4))
-    }
+    public static func id(of secret: String) -> String { Hex.encode(SHA256.hash(secret.utf8).bytes) }
+
+    public var text: String { Self.prefix + LinkJSON.word(self) }
 
     /// White space is ignored, because mail breaks long lines.
     public init(text: String) throws(ClusterError) {
@@ -33,11 +32,25 @@ public struct LinkToken: Codable, Sendable {
         guard word.hasPrefix(Self.prefix) else {
             throw .refused(.invalid, "this is no datacenter token: make one at the primary with serai datacenter token")
         }
-        guard let bytes = Base64URL.decode(String(word.dropFirst(Self.prefix.count))), bytes.count > 4,
-            SHA256.hash(Array(bytes.dropLast(4))).bytes.starts(with: bytes.suffix(4)),
-            let token: LinkToken = LinkJSON.value(bytes.dropLast(4)), token.primary.isWellFormed,
+        guard let token: LinkToken = LinkJSON.value(word: word.dropFirst(Self.prefix.count)),
+            token.primary.isWellFormed,
             Link.isName(token.name)
         else { throw .refused(.invalid, "the datacenter token is damaged: copy the whole token") }
         self = token
+    }
+}
+
+extension LinkJSON {
+    /// Base64url with a checksum, for people to copy.
+    public static func word(_ value: some Encodable) -> String {
+        let body: [UInt8] = Self.bytes(value)
+        return Base64URL.encode(body + SHA256.hash(body).bytes.prefix(4))
+    }
+
+    public static func value<Value: Decodable>(word: Substring) -> Value? {
+        guard let bytes = Base64URL.decode(String(word)), bytes.count > 4,
+            SHA256.hash(Array(bytes.dropLast(4))).bytes.starts(with: bytes.suffix(4))
+        else { return nil }
+        return Self.value(bytes.dropLast(4))
     }
 }

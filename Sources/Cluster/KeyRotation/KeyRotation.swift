@@ -143,7 +143,7 @@ public struct KeyRotation: Sendable {
         // A server may have joined meanwhile.
         let late = self.ports.keyServers.filter { new in !servers.contains { $0.id == new.id } }
         let all = own + reports + late.map { KeyReport($0, .answered(PeerKeyAnswer())) }
-        let links: [KeyStatus.Wait] = self.ports.datacenters?.keyWaits ?? []
+        let links: [KeyStatus.Wait] = (self.ports.datacenters?.keyWaits ?? []) + (self.ports.peerings?.keyWaits ?? [])
         return self.memory.values.withLock { memory in
             memory.follow(secret)
             let progress = KeyProgress(

@@ -97,7 +97,12 @@ extension Document {
         guard let old, self.kind == "service-intentions" else { return self.label }
         func sources(_ document: Document) -> Set<String> {
             let all: [JSONValue] = (try? JSONValue.parse(document.body))?.fields["Sources"]?.elements ?? []
-            return Set(all.map { "\($0.fields["Name"]?.text ?? "") (\($0.fields["Action"]?.text ?? "by request"))" })
+            let texts: [String] = all.map { source in
+                let fields: [String: String] = source.fields.compactMapValues(\.text)
+                let peer: String = fields["Peer"].map { "peer:\($0)/" } ?? ""
+                return "\(peer)\(fields["Name"] ?? "") (\(fields["Action"] ?? "by request"))"
+            }
+            return Set(texts)
         }
         let (before, after): (Set<String>, Set<String>) = (sources(old), sources(self))
         let changes: [String] =

@@ -167,7 +167,8 @@ extension Server {
             let state: Registry = made.state.withImportRecord
             var encoded = EncodedState(
                 hash: state.hashes.restorable, indexFloor: made.indexFloor,
-                origin: BackupOrigin(made.state, cluster: self.clusterID), hasLinks: state.hasLinksDocument)
+                origin: BackupOrigin(made.state, cluster: self.clusterID),
+                hasLinks: state.hasLinksDocument || !state.documents(Registry.peeringKind).value.isEmpty)
             state.encodeRows(.restorable, pieceBytes: Self.restorePieceBytes) { bytes in
                 for start in stride(from: 0, to: bytes.count, by: 2 * Self.restorePieceBytes) {
                     encoded.pieces.append(Array(bytes[start...].prefix(2 * Self.restorePieceBytes)))

@@ -121,6 +121,7 @@ extension Server {
     public func start(with services: any ServerServices, group: any EventLoopGroup) async throws(StartError) {
         guard let log = self.life.withLock({ $0.log }) else { return }
         self.life.withLock { ($0.callers, $0.datacenters) = (services.callers, services.links?.datacenters) }
+        self.life.withLock { $0.peerings = services.links?.peerings }
         self.identities.use { await self.findOriginal($0) }
         let formerAddress: String? = log.recovery.restored.newestConfiguration?.member(self.nodeID)?.address
         var jobs: [any ServerJob] = [CopyWatcher(server: self, formerAddress: formerAddress)]
@@ -299,7 +300,7 @@ extension Server {
             let before = life
             life.listener = nil
             life.callers = nil
-            life.datacenters = nil
+            (life.datacenters, life.peerings) = (nil, nil)
             life.tasks = []
             life.threads = nil
             life.bootstrapper = nil

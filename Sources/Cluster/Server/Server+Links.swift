@@ -11,13 +11,20 @@ extension Server {
     /// Nil unless the server runs.
     public var datacenters: (any DatacenterAPI)? { self.life.withLock { $0.datacenters } }
 
+    public var peerings: (any PeeringAPI)? { self.life.withLock { $0.peerings } }
+
+    public var peerNames: [String] { self.peerings?.viewAges.keys.compactMap(Place.peer).sorted() ?? [] }
+
     public var otherDatacenters: [String] { self.datacenters?.names ?? [] }
 
     public var primaryDatacenter: String? { self.currentView?.reading { $0.primaryDatacenter } }
 
-    public func isLinked(to datacenter: String) -> Bool { (try? self.catalog(of: datacenter)) != nil }
+    public func isLinked(to datacenter: String) -> Bool {
+        Place.peer(of: datacenter) == nil && (try? self.catalog(of: datacenter)) != nil
+    }
 
     public func catalog(of datacenter: String) throws(ClusterError) -> any FarCatalog {
+        if Place.peer(of: datacenter) != nil, let peerings { return try peerings.catalog(of: datacenter) }
         guard let datacenters else { throw .noLeader }
         return try datacenters.catalog(of: datacenter)
     }

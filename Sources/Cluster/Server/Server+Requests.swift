@@ -244,6 +244,7 @@ extension Server {
         ack.datacenters = self.otherDatacenters
         if !ack.datacenters.isEmpty { ack.primaryDatacenter = self.primaryDatacenter ?? "" }
         if !ack.datacenters.isEmpty { ack.farAges = self.datacenters?.viewAges ?? [:] }
+        for (place, age) in self.peerings?.viewAges ?? [:] { ack.farAges[place] = age }
         var response = response
         response.ack = ack
         return response

@@ -77,6 +77,7 @@ public final class Server: Sendable {
         /// Set from the start to the stop.
         var callers: (any CallerDirectory)?
         var datacenters: (any DatacenterAPI)?
+        var peerings: (any PeeringAPI)?
         var threads: Threads?
         var tasks: [Task<Void, Never>] = []
         var isStopping = false

@@ -11,8 +11,8 @@ public protocol ServerServices: Sendable {
     var callers: any CallerDirectory { get }
     /// Gets a line for each join with a token. Nil without an audit file.
     var audit: AuditTrail? { get }
-    /// The links to other datacenters, and the part that answers them.
-    var links: (datacenters: any DatacenterAPI, door: any LinkHandler)? { get }
+    /// The links to other datacenters and to peers, and the part that answers them.
+    var links: (datacenters: any DatacenterAPI, peerings: any PeeringAPI, door: any LinkHandler)? { get }
 
     /// Answers a request that a node forwards whole.
     func answer(_ request: PeerHTTPRequest, from node: String) async -> PeerHTTPResponse

@@ -9,9 +9,21 @@ extension AcceptorHandler {
     /// - Parameter isVisit: true if the peer needs no link.
     func refuses(link chain: VerifiedChain, isVisit: Bool = false, _ context: ChannelHandlerContext) -> Bool {
         guard let refusal = self.refusal(ofLink: chain, isVisit: isVisit) else { return false }
-        let isNew: Bool = self.surroundings.logThrottle.isNew(refusal.text, of: context.remoteAddress?.ipAddress ?? "")
-        self.turnAway(refusal.text, refusal.code, context, isRepeated: !isNew)
+        self.turnAway(refusal.text, refusal.code, context)
         return true
+    }
+
+    /// Closes the connection if the peer's cluster has too many.
+    /// - Returns: the largest frame that the peer may send.
+    func takePlace(for peer: LinkPeer, _ context: ChannelHandlerContext) -> ByteCount? {
+        guard let limits = self.surroundings.links?.limits(of: peer) else {
+            return self.surroundings.settings.frameBytes
+        }
+        if self.surroundings.registry.count(self.number, for: peer.cluster, atMost: limits.connections) {
+            return limits.frameBytes
+        }
+        self.turnAway("a peer may have \(limits.connections) connections to a server", context)
+        return nil
     }
 
     private func refusal(ofLink chain: VerifiedChain, isVisit: Bool) -> NodeRefusal? {

@@ -243,10 +243,11 @@ final class AcceptorHandler: ChannelInboundHandler {
         guard frame.hello.version == Greeting.version else { return self.turnAway("unknown greeting", context) }
         let isVisit: Bool = frame.hello.role == LinkTrust.visitor
         if self.refuses(link: chain, isVisit: isVisit, context) { return }
+        guard let frameBytes = isVisit ? ByteCount(0) : self.takePlace(for: LinkPeer(chain), context) else { return }
         self.phase = .link(LinkPeer(chain), isVisit: isVisit)
         self.write(hello: Greeting.hello(toLink: self.surroundings.local), context)
         if isVisit { return self.closeAfter(self.surroundings.settings.joinTimeout, "joining took too long") }
-        self.reader.limit = self.surroundings.settings.frameBytes.rawValue
+        self.reader.limit = frameBytes.rawValue
         self.watch(context)
     }
 
@@ -476,8 +477,13 @@ final class AcceptorHandler: ChannelInboundHandler {
         _ reason: String, _ code: RefusalCode, _ context: ChannelHandlerContext, isRepeated: Bool = false
     ) {
         if self.isClosed { return }
+        // Anybody can make a cluster, so those are throttled for every reason.
+        let isQuiet: Bool =
+            isRepeated
+            || self.verified.foreignChain != nil
+                && !self.surroundings.logThrottle.isNew(reason, of: context.remoteAddress?.ipAddress ?? "")
         self.logger.log(
-            level: isRepeated ? .debug : .warning, "connection closed by this side", metadata: ["reason": "\(reason)"])
+            level: isQuiet ? .debug : .warning, "connection closed by this side", metadata: ["reason": "\(reason)"])
         guard self.isSecured else {
             self.ended()
             context.close(promise: nil)

@@ -208,7 +208,7 @@ final class InitiatorHandler: ChannelInboundHandler {
     private func accept(_ hello: PeerHello, _ identity: NodeIdentity, _ context: ChannelHandlerContext) {
         let peer = Greeting.remote(hello, identity, connection: ConnectionNumbers.next())
         self.timer.cancel()
-        self.reader.limit = self.settings.frameBytes.rawValue
+        self.reader.limit = (self.connection.surroundings.link?.frameBytes ?? self.settings.frameBytes).rawValue
         self.phase = .ready(peer)
         guard self.connection.greeted(self.attempt, context.channel, self, peer) else {
             self.phase = .closed

@@ -18,10 +18,16 @@ public struct LinkPeer: Sendable, Equatable {
 public protocol LinkHandler: Sendable {
     /// Nil while the peer's cluster has a link. It runs on event loops, also for open connections.
     func refusal(of peer: LinkPeer) -> NodeRefusal?
+    /// The number of connections that the peer's cluster may have to this server, and their largest frame. Nil for a trusted one.
+    func limits(of peer: LinkPeer) -> (connections: Int, frameBytes: ByteCount)?
     /// The link may have ended since the last call of `refusal`.
     func answer(_ request: PeerHTTPRequest, within milliseconds: UInt32, from peer: LinkPeer) async -> PeerResponse
     /// Answers a small request on a short connection that needs no link.
     func answer(_ request: PeerHTTPRequest, fromVisitor peer: LinkPeer) async -> PeerResponse
+}
+
+extension LinkHandler {
+    public func limits(of peer: LinkPeer) -> (connections: Int, frameBytes: ByteCount)? { nil }
 }
 
 /// Whom the connections of a pool accept, in place of the cluster's own servers.
@@ -30,11 +36,14 @@ public struct LinkTrust: Sendable {
     static let visitor: String = "visitor"
 
     let isVisit: Bool
+    /// The largest frame from the other side. Nil for that of the settings.
+    let frameBytes: ByteCount?
     let refusal: @Sendable (LinkPeer) -> String?
 
     /// - Parameter refusal: runs on event loops, before anything is sent, and again while the connection lasts.
-    public init(isVisit: Bool = false, refusal: @escaping @Sendable (LinkPeer) -> String?) {
-        (self.isVisit, self.refusal) = (isVisit, refusal)
+    public init(isVisit: Bool = false, frameBytes: ByteCount? = nil, refusal: @escaping @Sendable (LinkPeer) -> String?)
+    {
+        (self.isVisit, self.frameBytes, self.refusal) = (isVisit, frameBytes, refusal)
     }
 }
 

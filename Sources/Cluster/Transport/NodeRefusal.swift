@@ -75,6 +75,8 @@ public struct NodeRefusal: Sendable, Equatable {
         let code: RefusalCode? =
             hello.refusalCode == 0
             ? RefusalCode(ofOlderServer: hello.refusal, caller: caller) : RefusalCode(rawValue: hello.refusalCode)
-        self.init(code == .removed && hello.hasLeader_p ? .outlived : code ?? .other, hello.refusal)
+        self.init(
+            code == .removed && hello.hasLeader_p ? .outlived : code ?? .other,
+            String(decoding: hello.refusal.utf8.prefix(2048), as: UTF8.self))
     }
 }

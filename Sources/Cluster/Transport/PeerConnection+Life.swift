@@ -105,8 +105,13 @@ extension PeerConnection {
             return true
         }
         guard isWanted else { return false }
+        // Another cluster could fill the log by accepting and refusing in turn.
+        let throttle: LogThrottle = self.surroundings.logThrottle
+        let isNews: Bool =
+            self.surroundings.link == nil
+            ? throttle.isChange(to: "connected", of: self.address) : throttle.isNew("connected", of: self.address)
         self.surroundings.logger.log(
-            level: self.surroundings.logThrottle.isChange(to: "connected", of: self.address) ? .info : .debug,
+            level: isNews ? .info : .debug,
             "connected", metadata: ["address": "\(self.address)", "peer": "\(peer.identity)"])
         self.surroundings.events(.up(address: self.address, peer))
         return true

@@ -133,6 +133,8 @@ final class AcceptedConnections: Sendable {
         /// The number of connections without an identity.
         var strangers = 0
         var greetingCount: UInt64 = 0
+        /// The clusters of the connections that `count` has admitted.
+        var clusters: [UInt64: String] = [:]
     }
 
     private let state = NIOLockedValueBox(State())
@@ -178,8 +180,20 @@ final class AcceptedConnections: Sendable {
         }
     }
 
+    /// False if the other cluster has too many connections. Each one can hold a frame in memory.
+    func count(_ number: UInt64, for cluster: String, atMost limit: Int) -> Bool {
+        self.state.withLockedValue { state in
+            guard state.open[number] != nil, state.clusters.values.count(where: { $0 == cluster }) < limit else {
+                return false
+            }
+            state.clusters[number] = cluster
+            return true
+        }
+    }
+
     func remove(_ number: UInt64) {
         self.state.withLockedValue { state in
+            state.clusters[number] = nil
             if let connection = state.open.removeValue(forKey: number), connection.identity == nil {
                 state.strangers -= 1
             }

@@ -55,15 +55,17 @@ public struct AgentChain: Codable, Sendable {
             public var OnlyPassing: Bool?
         }
 
-        struct Gateway: Encodable, Sendable { var Mode: String? }
+        struct Gateway: Codable, Sendable { var Mode: String? }
 
         @WriteOnly var ID: String?
         public var Service: String
         public var ServiceSubset: String?
         @WriteOnly var Namespace: String? = "default"
         @WriteOnly var Partition: String? = "default"
-        public var Datacenter: String
-        @WriteOnly var MeshGateway: Gateway?
+        /// Nil at a peer.
+        public var Datacenter: String?
+        public var Peer: String?
+        var MeshGateway: Gateway?
         public var Subset: Selection?
         public var ConnectTimeout: String?
         public var External: Bool?
@@ -98,10 +100,18 @@ extension AgentChain {
     }
 }
 
+extension AgentChain.Target {
+    /// All instances of a service, here or at a peer.
+    public init(service: String, peer: String?) { self.init(ID: nil, Service: service, Peer: peer, Name: nil) }
+
+    public var meshGatewayMode: String { self.MeshGateway?.Mode ?? "" }
+}
+
 // Names contain the partition, as in versions of Consul since 1.11.
 extension DiscoveryChain {
     fileprivate func shownID(_ id: String) -> String {
         guard let target = self.targets[id] else { return id }
+        if let peer = target.peer { return "\(target.service).default.default.external.\(peer)" }
         let instances = "\(target.service).default.default.\(target.datacenter)"
         return target.subset.isEmpty ? instances : "\(target.subset).\(instances)"
     }
@@ -155,12 +165,15 @@ extension DiscoveryChain {
     }
 
     fileprivate func shown(_ target: Target) -> AgentChain.Target {
-        AgentChain.Target(
+        // The server name at a peer depends on the peering.
+        let datacenter: String? = target.peer == nil ? target.datacenter : nil
+        let serverName: String? = target.peer == nil ? target.serverName : nil
+        return AgentChain.Target(
             ID: self.shownID(target.id), Service: target.service, ServiceSubset: target.subset.nilIfEmpty,
-            Datacenter: target.datacenter, MeshGateway: .init(Mode: target.meshGatewayMode.nilIfEmpty),
+            Datacenter: datacenter, Peer: target.peer, MeshGateway: .init(Mode: target.meshGatewayMode.nilIfEmpty),
             Subset: .init(Filter: target.filter.nilIfEmpty, OnlyPassing: target.takesOnlyPassing.nilIfFalse),
             ConnectTimeout: GoDuration.format(target.connectTimeout), External: target.isExternal.nilIfFalse,
-            SNI: target.serverName, Name: target.name, PrioritizeByLocality: target.priority)
+            SNI: serverName, Name: target.name, PrioritizeByLocality: target.priority)
     }
 }
 

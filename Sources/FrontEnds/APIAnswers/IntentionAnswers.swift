@@ -10,6 +10,7 @@ public struct IntentionRow: Codable, Sendable {
     public var SourceName: String
     @WriteOnly var DestinationNS: String? = "default"
     public var DestinationName: String
+    public var SourcePeer: String?
     @WriteOnly var SourceType: String? = "consul"
     public var Action: String?
     public var Permissions: [JSONPiece]?
@@ -25,7 +26,7 @@ extension IntentionRow {
     public init(_ intention: Intention) {
         self.init(
             ID: intention.legacyID.nilIfEmpty, Description: intention.description, SourceName: intention.source,
-            DestinationName: intention.destination,
+            DestinationName: intention.destination, SourcePeer: intention.peer,
             Meta: JSONMap(StringMap(intention.meta).pairs.map { ($0.key, $0.value) }), Precedence: intention.precedence,
             CreatedAt: intention.createdAt.nilIfEmpty ?? goZeroTime,
             UpdatedAt: intention.updatedAt.nilIfEmpty ?? goZeroTime, CreateIndex: intention.createIndex,

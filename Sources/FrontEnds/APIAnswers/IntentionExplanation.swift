@@ -10,27 +10,34 @@ public struct IntentionExplanation: Sendable {
     var fallback: Intention.Action
     var isAboutRequest: Bool
     var destination: String
+    /// Of the source.
+    var peer: String?
 
     public init(
-        _ registry: Registry, from source: String, to destination: String, request: RequestFacts?,
+        _ registry: Registry, from source: String, at peer: String? = nil, to destination: String,
+        request: RequestFacts?,
         fallback: Intention.Action
     ) {
         let folded = source.asciiLowercased
         self.verdict =
-            registry.verdict(from: source, to: destination, request: request, fallback: fallback).value
-        self.intentions = registry.intentions(toward: destination).value.filter {
+            registry.verdict(from: source, at: peer, to: destination, request: request, fallback: fallback).value
+        self.intentions = registry.intentions(toward: destination, fromPeer: peer).value.filter {
             $0.source == Intention.anyone || $0.source.asciiLowercased == folded
         }
-        self.fallback = fallback
+        self.fallback = peer == nil ? fallback : .deny
+        self.peer = peer
         self.isAboutRequest = request != nil
         self.destination = destination
     }
 
     /// One sentence for people.
     var text: String {
-        let name = self.intentions.first.map { "the intention \($0.source) => \($0.destination)" } ?? ""
-        let byDefault = "so the default decides: \(self.fallback.rawValue)"
+        let name = self.intentions.first.map { "the intention \($0.sourceText) => \($0.destination)" } ?? ""
+        let byDefault: String =
+            self.peer != nil ? "so a peer is denied" : "so the default decides: \(self.fallback.rawValue)"
         return switch self.verdict.reason {
+        case .noIntention where self.peer != nil:
+            "There is no intention for this source with the Peer \(self.peer ?? ""). No other admits a peer."
         case .noIntention: "No intention matches, \(byDefault)."
         case .intention: "\(name.capitalizedFirst) decides."
         case .permission(let place): "Permission \(place + 1) of \(name) decides."

@@ -22,6 +22,8 @@ enum DNSTarget: Equatable {
     case emptyNonTerminal
     case unknown
 
+    static let peerLabel: String = "peer"
+
     private enum Keyword: String { case node, service, query, addr, connect, virtual, ingress }
 
     /// - Parameter labels: the labels before the domain, from left to right, in their original spelling.
@@ -53,15 +55,25 @@ enum DNSTarget: Equatable {
         }
     }
 
-    /// The meaning of a name that is unknown here, in the datacenter that it names.
-    static func far(labels: [String]) -> (target: DNSTarget, datacenter: String)? {
+    /// The meaning of a name that is unknown here, at the `Place` that it names.
+    static func far(labels: [String]) -> (target: DNSTarget, place: String)? {
         let marked: Int? = labels.dropFirst().lastIndex { $0.utf8.count == 2 && $0.lowercased() == "dc" }
         for name in [marked.map { labels[$0 - 1] }, labels.last] {
-            guard let name = name?.lowercased() else { continue }
+            // A label may contain a dot.
+            guard let name = name?.lowercased(), Place.peer(of: name) == nil else { continue }
             let target = DNSTarget(labels: labels, datacenter: name)
             if target != .unknown { return (target, name) }
         }
-        return nil
+        guard labels.last?.lowercased() == Self.peerLabel, let name = labels.dropLast().last?.lowercased(),
+            Place.isPeerName(name)
+        else { return nil }
+        // No label is empty, so a name with both a peer and a datacenter is unknown.
+        let target: DNSTarget =
+            labels.count == 2 ? .emptyNonTerminal : DNSTarget(labels: Array(labels.dropLast(2)), datacenter: "")
+        switch target {
+        case .node, .service, .connect, .emptyNonTerminal: return (target, Place.of(peer: name))
+        case .apex, .query, .address, .virtual, .ingress, .unknown: return nil
+        }
     }
 
     /// Nil if no single topic has the answer.

@@ -122,7 +122,7 @@ public struct DNSResponder: Sendable {
         let labels: [String] = name.labels(before: domain)
         let target = DNSTarget(labels: labels, datacenter: self.settings.datacenter)
         guard case .unknown = target, let far = DNSTarget.far(labels: labels) else { return target.topic }
-        return far.target.topic?.at(far.datacenter)
+        return far.target.topic?.at(far.place)
     }
 
     /// True if another datacenter may ask this: it names this one, and no view has its rows.

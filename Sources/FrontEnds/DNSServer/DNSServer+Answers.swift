@@ -156,6 +156,7 @@ extension DNSServer {
             }
             if view == nil { view = try? await server.catalog(of: datacenter).confirmedView(of: topic) }
             guard let view else { return nil }
+            if Place.peer(of: datacenter) != nil, view.isSilent(beyond: asker.oldest) { return nil }
             found.rows.append((topic.at(datacenter), view))
         case .failover(let name, let service, let caller):
             found.failovers[name] = await QueryFailover(
@@ -218,7 +219,7 @@ extension DNSServer {
     /// server can be reached, the view's answer is better than none.
     private func answerFromView(_ job: Job, or forwarder: any RequestForwarder) async throws(ClusterError) -> [UInt8] {
         guard job.rules.allowsStale, let topic = job.responder.topic(of: job.packet),
-            topic.datacenter.map(self.cluster.isLinked) ?? true
+            topic.datacenter.map(self.knows(place:)) ?? true
         else {
             return try await self.forward(job, through: forwarder)
         }
@@ -244,6 +245,10 @@ extension DNSServer {
             return answer
         }
         return job.responder.finish(draft)
+    }
+
+    private func knows(place: String) -> Bool {
+        Place.peer(of: place).map { self.cluster.peerNames.contains($0) } ?? self.cluster.isLinked(to: place)
     }
 
     /// Asks a server. If none can answer, this node's own registrations do. They can't show that a name does not exist.

@@ -24,11 +24,16 @@ struct FarFindings: Sendable {
 
 extension ResponderWork {
     /// True if the rows are from another datacenter than the client, and its node wants their WAN addresses.
-    var translates: Bool { self.settings.translatesAddresses && self.place?.name != self.asker.far?.origin }
+    var translates: Bool {
+        self.settings.translatesAddresses && self.place?.name != self.asker.far?.origin && self.peer == nil
+    }
+
+    /// The peer whose rows answer.
+    var peer: String? { self.place.flatMap { Place.peer(of: $0.name) } }
 
     mutating func conclude(lacking need: FarNeed?) { (self.code, self.need) = (.serverFailure, need) }
 
-    /// Goes on with the rows and the rights of another datacenter, or concludes that they are lacking.
+    /// Goes on with the rows and the rights of another datacenter or a peer, or concludes that they are lacking.
     /// - Returns: the target to answer.
     mutating func enter(_ datacenter: String, for target: DNSTarget) -> DNSTarget {
         let (topic, caller): (ViewTopic?, Caller) = (target.topic?.at(datacenter), self.asker.caller.at(datacenter))
@@ -44,6 +49,7 @@ extension ResponderWork {
             return target
         }
         guard let server = self.asker.server else { return .unknown }
+        if target == .emptyNonTerminal, datacenter == DNSTarget.peerLabel, !server.peerNames.isEmpty { return target }
         do throws(ClusterError) {
             _ = try server.catalog(of: datacenter)
         } catch {

@@ -27,7 +27,7 @@ extension ResponderWork {
         }
         if found.isReduced { self.asker.hidden?.note() }
         if found.instances.isEmpty, found.isIncomplete { return self.conclude(lacking: nil) }
-        self.place = found.datacenter.map { ($0, self.asker.caller) }
+        self.place = found.place.map { ($0, self.asker.caller) }
         let prepared: PreparedAnswer = self.prepare(
             found.instances, isLocation: self.question.type == .srv, timeToLive: timeToLive)
         self.answer(prepared, timeToLive: timeToLive)
@@ -44,7 +44,9 @@ extension ResponderWork {
         guard let (query, caller) = self.query(named: name) else { return PreparedAnswer(isThere: false) }
         var work = self
         work.asker.caller = caller
-        var instances = work.seen(self.registry.instances(for: query.service, seenBy: work.asker.caller)).value
+        let isLocal: Bool = query.service.peer.isEmpty
+        var instances: [ServiceHealth] =
+            isLocal ? work.seen(self.registry.instances(for: query.service, seenBy: work.asker.caller)).value : []
         var dependsOnClient = false
         let wish = query.near(agent: self.asker.agent) {
             dependsOnClient = true
@@ -60,7 +62,7 @@ extension ResponderWork {
             ?? self.settings.timeToLive(ofService: query.service.name)
         var prepared = self.prepare(instances, isLocation: isLocation, timeToLive: timeToLive)
         prepared.timeToLive = timeToLive
-        prepared.failsOver = instances.isEmpty && query.service.failover != PreparedQuery.Failover()
+        prepared.failsOver = !isLocal || instances.isEmpty && query.service.failover != PreparedQuery.Failover()
         prepared.isSorted = !near.isEmpty
         prepared.dependsOnAgent = !wish.isEmpty
         prepared.dependsOnClient = dependsOnClient

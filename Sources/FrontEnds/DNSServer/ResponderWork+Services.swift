@@ -210,7 +210,7 @@ extension ResponderWork {
         case .v4(let bytes)?: data = .a(bytes)
         case .v6(let bytes)?: data = .aaaa(bytes)
         case nil:
-            guard let target = try? DNSName(text), !target.isRoot else { return nil }
+            guard let target = self.hostName(text) else { return nil }
             data = .cname(target)
             host = target
         }
@@ -236,7 +236,7 @@ extension ResponderWork {
             target = name
             additional = self.anyAddressRecord(text, name: name, timeToLive: timeToLive).map { [$0] } ?? []
         } else {
-            guard let name = try? DNSName(text), !name.isRoot else { return [] }
+            guard let name = self.hostName(text) else { return [] }
             target = name
             host = name
         }

@@ -17,6 +17,8 @@ extension ResponderWork {
     /// What the answer shows. Instances may be on any node.
     private func questions(about target: DNSTarget) -> [AccessQuestion] {
         let everyNode = AccessQuestion(.read, .node, .all)
+        let imported: [AccessQuestion]? = self.peer == nil ? nil : self.place?.homeCaller.importUses
+        if let imported, target.topic != nil { return imported }
         switch target {
         case .node(let name): return [.read(.node, name)]
         case .apex: return [.read(.service, "consul"), everyNode]
@@ -31,7 +33,7 @@ extension ResponderWork {
         case .query(let name):
             // A query with a token of its own needs no right of the asker.
             guard let query = try? self.registry.preparedQuery(named: name), query.token.isEmpty else { return [] }
-            return [.read(.service, query.service.name), everyNode]
+            return imported ?? [.read(.service, query.service.name), everyNode]
         case .address, .emptyNonTerminal, .unknown: return []
         }
     }

@@ -50,7 +50,7 @@ struct ResponderWork {
     var dependsOnClient = false
     /// A service of the mesh that has no virtual address yet.
     var unaddressed: String?
-    /// The other datacenter that answers, and the caller with its rights in this one.
+    /// The other datacenter or the peer that answers, and the caller with its rights here.
     var place: (name: String, homeCaller: Caller)?
     var need: FarNeed?
 
@@ -87,7 +87,7 @@ struct ResponderWork {
         let labels: [String] = self.question.name.labels(before: domain)
         var target = DNSTarget(labels: labels, datacenter: self.settings.datacenter)
         if case .unknown = target, let far = DNSTarget.far(labels: labels) {
-            target = self.enter(far.datacenter, for: far.target)
+            target = self.enter(far.place, for: far.target)
             if self.code == .serverFailure { return }
         }
         switch target {
@@ -148,8 +148,14 @@ struct ResponderWork {
         }
     }
 
+    /// An address as a host name. In a peer's row, a name in our domains would lead the client to our own services.
+    func hostName(_ text: String) -> DNSName? {
+        guard let name = try? DNSName(text), !name.isRoot else { return nil }
+        return self.peer == nil || self.settings.zone(of: name) == nil ? name : nil
+    }
+
     func aliasRecord(_ text: String, name: DNSName, timeToLive: UInt32) -> DNSRecord? {
-        guard let target = try? DNSName(text), !target.isRoot, target != name else { return nil }
+        guard let target = self.hostName(text), target != name else { return nil }
         return DNSRecord(name: name, timeToLive: timeToLive, data: .cname(target))
     }
 
@@ -180,15 +186,21 @@ struct ResponderWork {
     }
 
     func datacenter(of node: Node) -> String {
-        self.place?.name ?? (node.datacenter.isEmpty ? self.settings.datacenter : node.datacenter)
+        if self.peer != nil { return self.settings.datacenter }
+        return self.place?.name ?? (node.datacenter.isEmpty ? self.settings.datacenter : node.datacenter)
     }
 
-    /// `<node>.node.<dc>.consul.` If the node's name contains dots, it becomes several labels. Nil if the result is not
-    /// a valid domain name.
+    /// `<node>.node.<dc>.consul.` or `<node>.node.<peer>.peer.consul.` If the node's name contains dots, it becomes several
+    /// labels. Nil if the result is not a valid domain name.
     func name(of node: Node) -> DNSName? {
         if node.name.isEmpty { return nil }
         let labels = node.name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
-        let place = [Array("node".utf8), Array(self.datacenter(of: node).utf8)]
+        var place: [[UInt8]] = [Array("node".utf8), Array(self.datacenter(of: node).utf8)]
+        if let peer = self.peer {
+            // Another datacenter has other peers.
+            if self.asker.far?.origin != nil { return nil }
+            place = [Array("node".utf8), Array(peer.utf8), Array(DNSTarget.peerLabel.utf8)]
+        }
         guard let name = try? DNSName(labels: labels.map { Array($0) } + place) else { return nil }
         return try? name.appending(self.domain)
     }

@@ -58,10 +58,12 @@ public struct APIRequest: Sendable {
     var uses: Unmanaged<AccessUses>?
     /// The caller that a server has just named. `authorize` uses it once, even if access rights change again meanwhile.
     var identified: Caller?
-    /// Not nil if a view of another datacenter may answer. `caller` then has the rights there, and this one those here.
+    /// Not nil if a view of another place may answer. `caller` then has the rights there, and this one those here.
     var homeCaller: Caller?
     /// True if the view of the other datacenter may not answer, so each state is fetched from there.
     var fetchesFarRows: Bool = false
+    /// True if the rows of the peer in `?peer` answer.
+    var readsPeer: Bool = false
     var phase: ReadPhase = .inTask
     /// The number that the client, or the agent that forwarded this write, has given it.
     public var number: RequestNumber?

@@ -31,6 +31,10 @@ enum ConfigHandlers {
         try TokenProviderKeys.check(entry)
         let stored = try GatewayCertificates.sealed(entry, api).document
         let registry = try await api.view(.default).registry
+        // Releases without peering accepted these entries, and programs may still write them.
+        if let problem = entry.exportProblem, !registry.documents(Registry.peeringKind).value.isEmpty {
+            throw APIError(500, problem)
+        }
         let index: UInt64? = given.map {
             request.index(
                 atPrimary: $0, stored: registry.configEntry(entry.kind, entry.name).value?.modifyIndex, in: registry)
@@ -46,12 +50,27 @@ enum ConfigHandlers {
             guard entry.isPermissive, index == nil else { return try await documents.put(stored, ifModifiedAt: index) }
             return try await self.put(permissive: entry, documents)
         }
-        for problem in isWritten ? entry.settingsWithoutEffect : [] {
+        guard isWritten else { return .bool(request, false) }
+        let skipped: [ConfigEntry] = registry.entriesSkippedByPeers(writing: entry)
+        for problem in entry.settingsWithoutEffect + self.warnings(skipped: skipped) {
             api.logger.warning(
                 "a configuration entry has a setting without effect",
                 metadata: ["kind": "\(entry.kind.rawValue)", "name": "\(entry.name)", "setting": "\(problem)"])
         }
-        return .bool(request, isWritten)
+        var response: APIResponse = .bool(request, true)
+        let shown: [ConfigEntry] = skipped.filter {
+            request.caller.permits(.read(.mesh)) && $0.isVisible(to: request.caller)
+        }
+        for text in self.warnings(skipped: shown) { response.headers.append(("X-Serai-Warning", text)) }
+        return response
+    }
+
+    /// At most one.
+    private static func warnings(skipped entries: [ConfigEntry]) -> [String] {
+        if entries.isEmpty { return [] }
+        var names: [String] = entries.prefix(3).map { "\($0.kind.rawValue)/\($0.name.printable)" }
+        if entries.count > 3 { names.append("and \(entries.count - 3) more") }
+        return ["routers, splitters and redirects have no effect on calls from peers: " + names.joined(separator: ", ")]
     }
 
     /// The write may be allowed only because the stored entry is permissive. So it must replace exactly that one.

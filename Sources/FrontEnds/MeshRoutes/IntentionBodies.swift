@@ -11,7 +11,8 @@ struct IntentionBody {
     var id: String
     var draft: IntentionDraft
 
-    init(_ json: JSONValue) throws(JSONError) {
+    /// - Parameter peer: the one that the parameter `source` names.
+    init(_ json: JSONValue, peer: String? = nil) throws(JSONError) {
         let fields = try JSONFields(json, type: "structs.Intention")
         // All fields of a response are accepted, so that clients can send it back.
         try fields.refuseOthers(than: [
@@ -26,9 +27,15 @@ struct IntentionBody {
                 throw JSONError("json: unknown field \"\(name)\" - Namespaces are a Consul Enterprise feature")
             }
         }
-        for name in ["SourcePeer", "SourceSamenessGroup", "JWT"] {
+        for name in ["SourceSamenessGroup", "JWT"] {
             guard let value = fields[name], value != .string("") else { continue }
-            throw JSONError("\(name): not supported: an intention can only name a service of this cluster")
+            throw JSONError("\(name): not supported on this endpoint")
+        }
+        let written: String = try fields.string("SourcePeer")
+        guard written.isEmpty || written == peer else {
+            throw JSONError(
+                "SourcePeer: not supported here: use a config entry, or /v1/connect/intentions/exact?source=peer:NAME/SERVICE"
+            )
         }
         self.id = try fields.string("ID")
         self.draft = IntentionDraft(
@@ -36,6 +43,7 @@ struct IntentionBody {
             type: try fields.string("SourceType"), action: try fields.string("Action"),
             description: try fields.string("Description"), meta: try fields.stringMap("Meta"),
             permissions: HCLValue(json: fields["Permissions"] ?? .null))
+        self.draft.peer = peer ?? ""
     }
 }
 
@@ -45,6 +53,7 @@ extension FilterSchema<Intention> {
         "Description": .string { $0.description },
         "SourceNS": .string { _ in "default" },
         "SourceName": .string { $0.source },
+        "SourcePeer": .string { $0.peer ?? "" },
         "DestinationNS": .string { _ in "default" },
         "DestinationName": .string { $0.destination },
         "SourceType": .string { _ in "consul" },

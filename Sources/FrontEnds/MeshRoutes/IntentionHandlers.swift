@@ -12,7 +12,7 @@ import Units
 enum IntentionHandlers {
     static func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let filter = try request.filter(.intention)
-        return try await api.read(request, { $0.intentions() }) { intentions, mark in
+        return try await api.read(request, { $0.allIntentions() }) { intentions, mark in
             .json(request, mark: mark, capacity: intentions.count * 400) { writer in
                 writer.array(intentions.filtered(by: filter)) { $0.encode(IntentionRow($1)) }
             }
@@ -34,10 +34,20 @@ enum IntentionHandlers {
         if names.count > self.mostNames {
             throw APIError(400, "more than \(self.mostNames) parameters 'name': send several requests")
         }
-        let services = try names.map { name throws(APIError) in try ServiceReference(name, "name").service }
-        for service in services { try request.require(.read(.intention, service)) }
+        let services: [ServiceReference] = try names.map { name throws(APIError) in
+            try ServiceReference(name, "name", isSource: isBySource)
+        }
+        for one in services {
+            // No rule is about the services of a peer.
+            let need: AccessQuestion =
+                one.peer == nil ? .read(.intention, one.service) : AccessQuestion(.read, .intention, .all)
+            try request.require(need)
+        }
         let query: (Registry) throws(APIError) -> Answer<Shown<[[Intention]]>> = { registry in
-            let answers = services.map { isBySource ? registry.intentions(from: $0) : registry.intentions(toward: $0) }
+            let answers: [Answer<[Intention]>] = services.map {
+                isBySource
+                    ? registry.intentions(from: $0.service, at: $0.peer) : registry.allIntentions(toward: $0.service)
+            }
             return Answer(
                 value: Shown(answers.map(\.value)), index: answers.map(\.index).max() ?? 0,
                 watch: answers.flatMap(\.watch))
@@ -57,7 +67,7 @@ enum IntentionHandlers {
     /// Checks whether a connection is allowed. With `path`, `method` or `header`, checks a request instead. With `explain`,
     /// also tells which rule decides.
     static func check(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let (source, destination) = try self.pair(request)
+        let (source, peer, destination) = try self.pair(request)
         let type = request.query["source-type"]
         if !type.isEmpty && type != "consul" { throw APIError(500, "unsupported SourceType: \"\(type)\"") }
         let facts = try self.facts(request.query)
@@ -66,8 +76,8 @@ enum IntentionHandlers {
         if request.query.has("explain") {
             try request.require(.read(.intention, destination))
             let query: (Registry) throws(APIError) -> Answer<Shown<IntentionExplanation>> = { registry in
-                registry.verdict(from: source, to: destination, request: facts, fallback: fallback).map { _ in
-                    Shown(.init(registry, from: source, to: destination, request: facts, fallback: fallback))
+                registry.verdict(from: source, at: peer, to: destination, request: facts, fallback: fallback).map { _ in
+                    Shown(.init(registry, from: source, at: peer, to: destination, request: facts, fallback: fallback))
                 }
             }
             return try await api.read(request, query) { explanation, mark in
@@ -75,7 +85,7 @@ enum IntentionHandlers {
             }
         }
         let query: (Registry) throws(APIError) -> Answer<Shown<Intention.Action>> = {
-            $0.decision(from: source, to: destination, request: facts, fallback: fallback).map { Shown($0) }
+            $0.decision(from: source, at: peer, to: destination, request: facts, fallback: fallback).map { Shown($0) }
         }
         return try await api.read(request, query) { action, mark in
             .json(request, mark: mark, encoding: IntentionVerdict(action.value))
@@ -100,9 +110,10 @@ enum IntentionHandlers {
     // MARK: - By source and destination
 
     static func exact(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let (source, destination) = try self.pair(request)
-        try self.requireReading(request, source, destination)
-        return try await api.read(request, { $0.intention(from: source, toward: destination) }) { found, mark in
+        let (source, peer, destination) = try self.pair(request)
+        try self.requireReading(request, peer == nil ? source : destination, destination)
+        return try await api.read(request, { $0.intention(from: source, at: peer, toward: destination) }) {
+            found, mark in
             self.answer(found, request, mark)
         }
     }
@@ -116,16 +127,16 @@ enum IntentionHandlers {
     }
 
     static func putExact(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let (source, destination) = try self.pair(request)
-        var draft = try request.decode { json throws(JSONError) in try IntentionBody(json) }.draft
+        let (source, peer, destination) = try self.pair(request)
+        var draft = try request.decode { json throws(JSONError) in try IntentionBody(json, peer: peer) }.draft
         (draft.source, draft.destination) = (source, destination)
         try await self.make(.put(try self.read(draft, request)), api, request)
         return .bool(request, true)
     }
 
     static func deleteExact(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let (source, destination) = try self.pair(request)
-        try await self.make(.remove(source: source, destination: destination), api, request)
+        let (source, peer, destination) = try self.pair(request)
+        try await self.make(.remove(source: source, destination: destination, peer: peer), api, request)
         return .bool(request, true)
     }
 
@@ -216,7 +227,10 @@ enum IntentionHandlers {
         let kind = ConfigEntry.Kind.serviceIntentions.rawValue
         let isMade = try await api.write(request, needs: .write(.intention, change.destination)) {
             documents throws(ClusterError) in
-            try await documents.change(kind, change.documentName) { _, registry throws(ClusterError) in
+            if case .put(let wanted) = change, wanted.peer != nil {
+                try await documents.prepareServers(for: ConfigEntry.extensionsLevel)
+            }
+            return try await documents.change(kind, change.documentName) { _, registry throws(ClusterError) in
                 do throws(ConfigEntryError) {
                     return try registry.document(after: change)
                 } catch {
@@ -251,24 +265,31 @@ enum IntentionHandlers {
         return value
     }
 
-    private static func pair(_ request: APIRequest) throws(APIError) -> (source: String, destination: String) {
+    private static func pair(_ request: APIRequest) throws(APIError) -> (
+        source: String, peer: String?, destination: String
+    ) {
         let source = try self.parameter("source", request)
         let destination = try self.parameter("destination", request)
-        return (
-            try ServiceReference(source, "source").service, try ServiceReference(destination, "destination").service
-        )
+        let caller: ServiceReference = try .init(source, "source", isSource: true)
+        return (caller.service, caller.peer, try ServiceReference(destination, "destination", isSource: false).service)
     }
 }
 
 /// `service`, `namespace/service` or `partition/namespace/service`. Namespace and partition must be `default`.
+/// A source may begin with `peer:NAME/`.
 private struct ServiceReference {
     let service: String
+    let peer: String?
 
-    init(_ text: String, _ parameter: String) throws(APIError) {
-        if text.hasPrefix("peer:") {
-            throw APIError(400, "Invalid \(parameter) \"\(text)\": there is no cluster peering")
+    init(_ text: String, _ parameter: String, isSource: Bool) throws(APIError) {
+        let written: IntentionSource = .init(text)
+        if let peer = written.peer, !isSource || !Place.isPeerName(peer) || written.name.isEmpty {
+            let why: String =
+                isSource ? "write peer:NAME/SERVICE, with one peer's name" : "only a source can be at a peer"
+            throw APIError(400, "Invalid \(parameter) \"\(text)\": \(why)")
         }
-        let parts = text.split(separator: "/", omittingEmptySubsequences: false)
+        self.peer = written.peer
+        let parts = written.name.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count <= 3, parts.dropLast().allSatisfy({ $0 == "default" || $0.isEmpty }) else {
             throw APIError(
                 400, "Invalid \(parameter) \"\(text)\": namespaces and partitions are Consul Enterprise features")

@@ -23,7 +23,11 @@ public struct OperatorRoutes {
     }
 
     public var all: [Route] {
-        [self.serverRoutes, AdmissionHandlers.routes, DatacenterHandlers.routes, self.dataRoutes].flatMap { $0 }
+        [
+            self.serverRoutes, AdmissionHandlers.routes, DatacenterHandlers.routes, PeeringHandlers.routes,
+            self.dataRoutes,
+        ]
+        .flatMap { $0 }
     }
 
     private var serverRoutes: [Route] {

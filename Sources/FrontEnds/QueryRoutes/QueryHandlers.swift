@@ -202,7 +202,10 @@ private struct QueryExecution {
         let view = try await self.api.view(self.options.consistency)
         let query = try self.query(name, view.registry)
         let caller = try await self.api.caller(of: query, self.request)
-        let found = view.registry.instances(for: query.service, connect: connect, seenBy: caller)
+        let found: Prefiltered<[ServiceHealth]> =
+            query.service.peer.isEmpty
+            ? view.registry.instances(for: query.service, connect: connect, seenBy: caller)
+            : Prefiltered([], isReduced: false)
         var instances = found.value
         var failover: QueryFailover?
         if instances.isEmpty {
@@ -211,7 +214,9 @@ private struct QueryExecution {
                 self.request.query.has("cached") ? .stale : self.options.consistency, oldest: self.request.greatestAge)
             instances = failover?.instances ?? []
         }
-        if query.token.isEmpty { self.request.note(instancesOf: query.service.name) }
+        let peer: String = Place.peer(of: failover?.place) ?? ""
+        if query.token.isEmpty, query.service.peer.isEmpty { self.request.note(instancesOf: query.service.name) }
+        if query.token.isEmpty, !peer.isEmpty { for use in caller.importUses { self.request.note(use) } }
         instances.shuffle(by: self.api.surroundings.random)
         let near = query.near(self.request.query["near"], agent: self.agent) {
             let address = self.request.clientAddress
@@ -224,18 +229,18 @@ private struct QueryExecution {
         }
         if self.limit > 0 { instances = Array(instances.prefix(self.limit)) }
         if failover == nil { instances = self.api.newest(instances) }
-        let isWAN: Bool = self.api.translates(self.request, rowsOf: failover?.datacenter)
+        let isWAN: Bool = peer.isEmpty && self.api.translates(self.request, rowsOf: failover?.place)
+        let datacenter: String = peer.isEmpty ? failover?.place ?? self.api.cluster.identity.datacenter : ""
         let isFiltered: Bool = found.isReduced || failover?.isReduced == true
         let response: APIResponse = self.reply(
             view, isExecution: true, isFiltered: isFiltered, failover: failover, capacity: instances.count * 1024
         ) { writer in
             writer.field("Service", query.service.name)
-            writer.array("Nodes", instances) { $0.instance($1.translated(if: isWAN), noneAreNull: true) }
+            writer.array("Nodes", instances) { $0.instance($1.translated(if: isWAN), noneAreNull: true, peer: peer) }
             writer.dnsOptions(of: query)
-            writer.field("Datacenter", failover?.datacenter ?? self.api.cluster.identity.datacenter)
-            // There are no peers, so each one counts as tried without success.
-            let peers = (query.service.failover.targets ?? []).count { !$0.peer.isEmpty }
-            writer.field("Failovers", (failover?.attempts ?? 0) + (instances.isEmpty ? peers : 0))
+            writer.field("Datacenter", datacenter)
+            writer.optionalField("PeerName", peer)
+            writer.field("Failovers", failover?.attempts ?? 0)
         }
         guard instances.isEmpty, failover?.isIncomplete == true else { return response }
         return response.with(QueryFailover.incompleteHeader, "true")

@@ -83,7 +83,7 @@ struct RoutingBuilder {
         if others.count > Self.mostLeading { self.routing.isCut = true }
         for other in others.sorted(by: utf8Precedes).prefix(Self.mostLeading) {
             guard case .success(let chain) = self.chains.chain(of: other).value else { continue }
-            if chain.targets.values.contains(where: { $0.service.asciiLowercased == own }) {
+            if chain.targets.values.contains(where: { $0.peer == nil && $0.service.asciiLowercased == own }) {
                 self.routing.ledFrom.append(other)
             }
         }

@@ -101,6 +101,9 @@ static const unsigned char nodes_js[] = {
 static const unsigned char now_js[] = {
 #embed "files/now.js"
 };
+static const unsigned char peers_js[] = {
+#embed "files/peers.js"
+};
 static const unsigned char places_js[] = {
 #embed "files/places.js"
 };
@@ -161,6 +164,7 @@ static const struct web_ui_file files[] = {
     {"node.js", JS, node_js, sizeof node_js},
     {"nodes.js", JS, nodes_js, sizeof nodes_js},
     {"now.js", JS, now_js, sizeof now_js},
+    {"peers.js", JS, peers_js, sizeof peers_js},
     {"places.js", JS, places_js, sizeof places_js},
     {"routing.js", JS, routing_js, sizeof routing_js},
     {"rows.js", JS, rows_js, sizeof rows_js},

@@ -64,11 +64,12 @@ extension Registry {
             for document in self.documents(kind.rawValue).value {
                 let name = document.name.asciiLowercased
                 guard !found.contains(name), case .success(let chain) = chains.chain(of: name).value else { continue }
-                if chain.targets.values.contains(where: {
-                    callable.admits(from: source, to: $0.service.asciiLowercased)
-                }) {
-                    found.insert(name)
+                let isCallable: Bool = chain.targets.values.contains { (target: DiscoveryChain.Target) -> Bool in
+                    // Only the peer knows its intentions. A mere failover to it does not count.
+                    if target.peer != nil { return chain.nodes[.resolver(target.id)] != nil }
+                    return callable.admits(from: source, to: target.service.asciiLowercased)
                 }
+                if isCallable { found.insert(name) }
             }
         }
         let absent: [String] = callable.named.filter { !found.contains($0) && callable.admits(from: source, to: $0) }

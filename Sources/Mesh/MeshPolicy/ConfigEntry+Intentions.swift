@@ -3,25 +3,27 @@ import HCL
 // The `service-intentions` entry of a destination contains one intention for each source.
 
 extension ConfigEntry {
-    /// The intentions of a `service-intentions` entry, in order of evaluation.
-    public var intentions: [Intention] {
+    /// The intentions of a `service-intentions` entry for the services of this mesh, in order of evaluation.
+    public var intentions: [Intention] { self.allIntentions.filter { $0.peer == nil } }
+
+    /// With those for the services of peers.
+    public var allIntentions: [Intention] {
         guard self.kind == .serviceIntentions else { return [] }
-        // Services of other clusters can't call services here.
-        return self.fields.list("Sources").filter { !$0.has("Peer") }.map { source in
+        return self.fields.list("Sources").map { source in
             var intention = Intention(
                 source: source.text("Name"), destination: self.name,
                 // Refused since there are such entries. A newer version may have written it.
                 rule: self.name == Intention.anyone && self.fields.has("JWT") ? .action(.deny) : Intention.Rule(source),
                 description: source.text("Description"), meta: source.textMap("LegacyMeta"),
                 legacyID: source.text("LegacyID"), createdAt: source.text("LegacyCreateTime"),
-                updatedAt: source.text("LegacyUpdateTime"))
+                updatedAt: source.text("LegacyUpdateTime"), peer: source.peer)
             intention.createIndex = self.createIndex
             intention.modifyIndex = self.modifyIndex
             return intention
         }
     }
 
-    /// The entry of a destination with these intentions in place of the old ones; nil when there are none.
+    /// The entry of a destination with these intentions in place of `allIntentions`; nil when there are none.
     /// - Parameter entry: the present entry. Its other fields stay.
     public static func holding(
         _ intentions: [Intention], toward destination: String, replacing entry: ConfigEntry?
@@ -123,6 +125,7 @@ extension HeaderMatch {
 extension Intention {
     fileprivate func source(in destination: String) -> [HCLField] {
         var fields = [HCLField("Name", HCLValue(.text(self.source)))]
+        if let peer = self.peer { fields.append(HCLField("Peer", HCLValue(.text(peer)))) }
         switch self.rule {
         case .action(let action): fields.append(HCLField("Action", HCLValue(.text(action.rawValue))))
         case .permissions(let permissions):

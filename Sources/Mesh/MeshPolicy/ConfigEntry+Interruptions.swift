@@ -23,7 +23,8 @@ extension ConfigEntry {
         case .apiGateway: fields = new.gatewayPorts.interruptions(after: old.gatewayPorts)
         case .serviceIntentions:
             return change.revokes ? [Self.revocationWarning] : []
-        case .exportedServices, .fileSystemCertificate, .httpRoute, .inlineCertificate, .jwtProvider, .serviceResolver,
+        case .exportedServices: fields = change.exportsMore ? ["Services"] : []
+        case .fileSystemCertificate, .httpRoute, .inlineCertificate, .jwtProvider, .serviceResolver,
             .serviceRouter, .serviceSplitter, .tcpRoute, .terminatingGateway:
             break
         }
@@ -58,7 +59,7 @@ private struct Change {
     var serviceDefaults: [String] {
         let upstreams: Change = self.object("UpstreamConfig")
         let overrides: [[String: EntryFields]] = [upstreams.old, upstreams.new].map { fields in
-            Dictionary(fields.list("Overrides").map { ($0.text("Name").asciiLowercased, $0) }) { _, last in last }
+            Dictionary(fields.list("Overrides").map { ($0.nameAndPeer, $0) }) { _, last in last }
         }
         let none = EntryFields(HCLValue(.object([])))
         let each: [Change] = Set(overrides.flatMap(\.keys)).map {
@@ -79,10 +80,18 @@ private struct Change {
         return (config.changedProtocol("protocol") + keys).map { "Config.\($0)" }
     }
 
+    /// With its first export, a service's sidecars begin to read server names.
+    var exportsMore: Bool {
+        func names(_ fields: EntryFields) -> Set<String> {
+            Set(fields.list("Services").map { $0.text("Name").asciiLowercased })
+        }
+        return !names(self.old).contains("*") && !names(self.new).isSubset(of: names(self.old))
+    }
+
     /// True if a source loses its `allow`, or gets a `deny`. An entry with permissions or tokens is for HTTP.
     var revokes: Bool {
         func sources(_ fields: EntryFields, _ action: String) -> Set<String> {
-            Set(fields.list("Sources").filter { $0.text("Action") == action }.map { $0.text("Name").asciiLowercased })
+            Set(fields.list("Sources").filter { $0.text("Action") == action }.map { $0.nameAndPeer })
         }
         if [self.old, self.new].contains(where: { $0.has("JWT") || !sources($0, "").isEmpty }) { return false }
         return !sources(self.old, "allow").isSubset(of: sources(self.new, "allow"))

@@ -22,8 +22,7 @@ extension ConfigEntry {
         case .tcpRoute: checks.tcpRoute(self.fields)
         case .jwtProvider: checks.tokenProvider(self.fields)
         case .fileSystemCertificate, .inlineCertificate, .exportedServices:
-            // The API checks certificates. Exported services only take effect together with a peer, and there are none, so
-            // storing them promises nothing.
+            // The API checks certificates and `exportProblem`.
             break
         }
         if let problem = checks.problem { throw .invalid(problem) }

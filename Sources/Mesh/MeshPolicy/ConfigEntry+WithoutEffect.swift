@@ -6,9 +6,7 @@ extension ConfigEntry {
     public var settingsWithoutEffect: [String] {
         var unused = UnusedSettings()
         switch self.kind {
-        case .exportedServices:
-            unused.note(
-                true, "an entry of this kind", "there is no other cluster or partition that could use the services")
+        case .exportedServices: unused.exports(self.fields)
         case .proxyDefaults: unused.proxyDefaults(self.fields)
         case .serviceDefaults: unused.serviceDefaults(self.fields)
         case .mesh: unused.mesh(self.fields)

@@ -13,6 +13,12 @@ struct EntryFields: Sendable {
 
     func text(_ name: String) -> String { if case .text(let text) = self[name] { text } else { "" } }
 
+    /// Nil if the object names a service of this mesh.
+    var peer: String? { self.has("Peer") ? self.text("Peer") : nil }
+
+    /// Tells the sources or overrides of one entry apart.
+    var nameAndPeer: String { self.text("Peer") + "/" + self.text("Name").asciiLowercased }
+
     func flag(_ name: String) -> Bool { self[name] == .bool(true) }
 
     /// Nil for zero, too, because config entries do not distinguish the two.

@@ -59,11 +59,3 @@ extension ConfigEntry.Kind {
         }
     }
 }
-
-// MARK: - Kinds without effect
-
-extension ConfigEntry.Kind {
-    private static let exportedServicesFields = EntryField.list(
-        "Services", EntryField.text("Name").always, EntryField.list("Consumers", EntryField.text("Peer"))
-    ).always
-}

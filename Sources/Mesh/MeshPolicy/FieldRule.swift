@@ -1,5 +1,6 @@
 import HCL
 import Pattern
+import Registry
 
 /// What one field of a config entry may contain, whatever the other fields say. It stands in the field's line:
 /// `EntryField.integers("Port").checked(.port)`.
@@ -24,7 +25,6 @@ struct FieldRule: Sendable {
         .that("not offered: \(why)") { name, object in object.value[name]?.isZero != false }
     }
 
-    static let noPeers = FieldRule.notOffered("there are no peers yet")
     static let noReplacementByText = FieldRule.notOffered("what proxies are sent can't be replaced by text")
 }
 
@@ -59,6 +59,12 @@ extension FieldRule {
         }
         rule.words = choices.map { "`\($0)`" }.joined(separator: ", ")
         return rule
+    }
+
+    static let peerName: FieldRule = .text { (name: String) -> String? in
+        if name == "*" { return "cannot use wildcard '*' in peer" }
+        return Place.isPeerName(name)
+            ? nil : "\(quote(name)) is not a valid peer name: write one DNS label in lower case"
     }
 
     static let absolutePath = FieldRule.text { $0.hasPrefix("/") ? nil : "must begin with '/'" }

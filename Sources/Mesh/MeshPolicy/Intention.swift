@@ -15,6 +15,8 @@ public struct Intention: Sendable, Equatable {
 
     /// A service's name, or `*` for all services.
     public var source: String
+    /// The peer whose service the source is. Nil for a service of this mesh.
+    public var peer: String?
     /// A service's name, or `*` for all services.
     public var destination: String
     public var rule: Rule
@@ -32,9 +34,10 @@ public struct Intention: Sendable, Equatable {
     public init(
         source: String, destination: String, rule: Rule, description: String = "", meta: [String: String] = [:],
         legacyID: String = "", createdAt: String = "", updatedAt: String = "", createIndex: UInt64 = 0,
-        modifyIndex: UInt64 = 0
+        modifyIndex: UInt64 = 0, peer: String? = nil
     ) {
         self.source = source
+        self.peer = peer
         self.destination = destination
         self.rule = rule
         self.description = description
@@ -48,6 +51,8 @@ public struct Intention: Sendable, Equatable {
 
     public static let anyone = "*"
 
+    public var sourceText: String { IntentionSource(name: self.source, peer: self.peer).text }
+
     /// The higher precedence wins. A name is more specific than `*`, and the destination counts more than the source.
     /// The numbers are Consul's.
     public var precedence: Int {
@@ -58,6 +63,29 @@ public struct Intention: Sendable, Equatable {
         case (true, true): 5
         }
     }
+}
+
+/// A source as parameters and commands write it: `web`, or `peer:west/web`.
+public struct IntentionSource: Sendable, Equatable {
+    public var name: String
+    public var peer: String?
+
+    public init(name: String, peer: String?) {
+        self.name = name
+        self.peer = peer
+    }
+
+    /// Checks neither name. `peer:west` has an empty `name`.
+    public init(_ text: String) {
+        self.name = text
+        guard text.hasPrefix("peer:") else { return }
+        let rest: Substring = text.dropFirst("peer:".count)
+        let peer: Substring = rest.prefix { $0 != "/" }
+        self.peer = String(peer)
+        self.name = String(rest[peer.endIndex...].dropFirst())
+    }
+
+    public var text: String { self.peer.map { "peer:\($0)/\(self.name)" } ?? self.name }
 }
 
 /// An action and the conditions for it. A request must meet all conditions.

@@ -9,13 +9,13 @@ public enum IntentionChange: Sendable, Equatable {
     /// The second intention replaces the first and gets its id. If its destination is a different one, the first
     /// intention stays at the old destination until `removeID` removes it there.
     case replace(Intention, by: Intention)
-    case remove(source: String, destination: String)
+    case remove(source: String, destination: String, peer: String? = nil)
     case removeID(String, destination: String)
 
     public var destination: String {
         switch self {
         case .put(let wanted), .add(let wanted), .replace(_, by: let wanted): wanted.destination
-        case .remove(_, let destination), .removeID(_, let destination): destination
+        case .remove(_, let destination, _), .removeID(_, let destination): destination
         }
     }
 
@@ -27,7 +27,7 @@ public enum IntentionChange: Sendable, Equatable {
         switch self {
         case .put(let wanted): return intentions.put(wanted)
         case .add(let wanted):
-            guard let other = intentions.first(where: { $0.comes(from: wanted.source) }) else {
+            guard let other = intentions.first(where: { $0.comes(from: wanted.source, at: wanted.peer) }) else {
                 return intentions.put(wanted)
             }
             // This is a repeated request, and the first attempt has already added the intention.
@@ -36,13 +36,13 @@ public enum IntentionChange: Sendable, Equatable {
         case .replace(let existing, by: var wanted):
             wanted.legacyID = existing.legacyID
             wanted.createdAt = existing.createdAt
-            if let other = intentions.first(where: { $0.comes(from: wanted.source) }) {
+            if let other = intentions.first(where: { $0.comes(from: wanted.source, at: wanted.peer) }) {
                 guard other.isNamed(existing.legacyID) else { throw .duplicate(of: other) }
             } else {
                 intentions.removeAll { $0.isNamed(existing.legacyID) }
             }
             return intentions.put(wanted)
-        case .remove(let source, _): return intentions.remove { $0.comes(from: source) }
+        case .remove(let source, _, let peer): return intentions.remove { $0.comes(from: source, at: peer) }
         case .removeID(let id, _): return intentions.remove { $0.isNamed(id) }
         }
     }
@@ -58,7 +58,7 @@ extension Registry {
             // Replacing the entry would delete intentions that this version can't read.
             throw .invalid("the intentions for \(quote(change.destination)) were written by a newer version")
         }
-        var intentions = entry?.intentions ?? []
+        var intentions = entry?.allIntentions ?? []
         guard try change.apply(to: &intentions) else { return .keep }
         let changed: ConfigEntry?
         do throws(ConfigEntryError) {
@@ -73,9 +73,10 @@ extension Registry {
     }
 
     /// The intention with exactly this source and destination. Ignores intentions with `*`, even if they apply, too.
-    public func intention(from source: String, toward destination: String) -> Answer<Intention?> {
+    public func intention(from source: String, at peer: String? = nil, toward destination: String) -> Answer<Intention?>
+    {
         self.configEntry(.serviceIntentions, destination)
-            .map { entry in entry?.intentions.first { $0.comes(from: source) } }
+            .map { entry in entry?.allIntentions.first { $0.comes(from: source, at: peer) } }
     }
 
     /// - Parameter id: a UUID in upper or lower case.
@@ -102,7 +103,7 @@ extension ConfigEntryError {
 extension [Intention] {
     /// Adds the intention, or replaces the one with the same source. Returns false if it already exists unchanged.
     fileprivate mutating func put(_ wanted: Intention) -> Bool {
-        guard let place = self.firstIndex(where: { $0.comes(from: wanted.source) }) else {
+        guard let place = self.firstIndex(where: { $0.comes(from: wanted.source, at: wanted.peer) }) else {
             self.append(wanted)
             return true
         }
@@ -124,8 +125,8 @@ extension [Intention] {
 }
 
 extension Intention {
-    fileprivate func comes(from source: String) -> Bool {
-        ConfigEntry.documentName(self.source) == ConfigEntry.documentName(source)
+    fileprivate func comes(from source: String, at peer: String?) -> Bool {
+        self.peer == peer && ConfigEntry.documentName(self.source) == ConfigEntry.documentName(source)
     }
 
     public func leads(to destination: String) -> Bool {

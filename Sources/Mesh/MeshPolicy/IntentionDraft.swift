@@ -3,6 +3,8 @@ import HCL
 /// An intention from a user, before validation.
 public struct IntentionDraft: Sendable, Equatable {
     public var source: String
+    /// "" for a source of this mesh.
+    public var peer: String = ""
     public var destination: String
     /// The type of the source. "" means `consul`, which is the only type.
     public var type: String
@@ -48,8 +50,9 @@ public struct IntentionDraft: Sendable, Equatable {
     public func intention(at time: String) throws(ConfigEntryError) -> Intention {
         let text = { (text: String) in HCLValue(.text(text)) }
         let meta = self.meta.sorted { $0.key < $1.key }.map { HCLField($0.key, text($0.value)) }
-        let source = [
-            HCLField("Name", text(self.source)), HCLField("Action", text(self.action)),
+        let source: [HCLField] = [
+            HCLField("Name", text(self.source)), HCLField("Peer", text(self.peer)),
+            HCLField("Action", text(self.action)),
             HCLField("Type", text(self.type)), HCLField("Permissions", self.permissions),
             HCLField("Description", text(self.description)), HCLField("LegacyMeta", HCLValue(.object(meta))),
         ]
@@ -57,7 +60,7 @@ public struct IntentionDraft: Sendable, Equatable {
             HCLField("Kind", text(ConfigEntry.Kind.serviceIntentions.rawValue)),
             HCLField("Name", text(self.destination)), HCLField("Sources", HCLValue(.list([HCLValue(.object(source))]))),
         ]
-        guard var intention = try ConfigEntry(reading: HCLValue(.object(entry))).intentions.first else {
+        guard var intention = try ConfigEntry(reading: HCLValue(.object(entry))).allIntentions.first else {
             throw .invalid("Sources: at least one source is required")
         }
         intention.createdAt = time

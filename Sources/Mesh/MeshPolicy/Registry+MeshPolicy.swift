@@ -16,11 +16,25 @@ extension Registry {
     /// Who may talk to a service. Only changes that affect this destination wake a waiter.
     public func rules(toward destination: String, fallback: Intention.Action) -> Answer<DestinationRules> {
         let found: Answer<[Document]> = self.intentionDocuments(toward: destination)
-        let mesh = self.meshSettings()
         var rules: DestinationRules = DecodedDocuments.value(of: found.value) {
-            DestinationRules(intentions: found.value.enforcedIntentions.firstOfEachSource, fallback: .deny)
+            DestinationRules(intentions: found.value.enforcedIntentions(at: nil).firstOfEachSource, fallback: .deny)
         }
         rules.fallback = fallback
+        return self.completing(rules, toward: destination, found)
+    }
+
+    /// Which services of a peer may talk to a service that is exported to it. Only intentions that name the peer admit them.
+    public func rules(toward destination: String, fromPeer peer: String) -> Answer<DestinationRules> {
+        let found: Answer<[Document]> = self.intentionDocuments(toward: destination)
+        let intentions: [Intention] = found.value.enforcedIntentions(at: peer).firstOfEachSource
+        return self.completing(DestinationRules(intentions: intentions, fallback: .deny), toward: destination, found)
+    }
+
+    private func completing(
+        _ written: DestinationRules, toward destination: String, _ found: Answer<[Document]>
+    ) -> Answer<DestinationRules> {
+        let mesh: Answer<MeshSettings> = self.meshSettings()
+        var rules: DestinationRules = written
         // `found` has the index and the watch of this entry.
         rules.token = self.configEntry(.serviceIntentions, destination).value.flatMap { TokenRequirement($0.fields) }
         rules.normalization = mesh.value.normalization
@@ -30,15 +44,24 @@ extension Registry {
     /// Returns whether a service may connect to another one, or send it a request.
     /// - Parameter request: nil to check only the connection.
     public func decision(
-        from source: String, to destination: String, request: RequestFacts?, fallback: Intention.Action
+        from source: String, at peer: String? = nil, to destination: String, request: RequestFacts?,
+        fallback: Intention.Action
     ) -> Answer<Intention.Action> {
-        self.verdict(from: source, to: destination, request: request, fallback: fallback).map(\.action)
+        self.verdict(from: source, at: peer, to: destination, request: request, fallback: fallback).map(\.action)
     }
 
     /// All intentions whose destination is this service or `*`, in order of evaluation. Includes those that never apply
     /// because another one for the same source comes first.
-    public func intentions(toward destination: String) -> Answer<[Intention]> {
-        self.intentionDocuments(toward: destination).map(\.enforcedIntentions)
+    /// - Parameter peer: of the sources; nil for this mesh.
+    public func intentions(toward destination: String, fromPeer peer: String? = nil) -> Answer<[Intention]> {
+        self.intentionDocuments(toward: destination).map { $0.enforcedIntentions(at: peer) }
+    }
+
+    /// The same with the sources of this mesh and of all peers.
+    public func allIntentions(toward destination: String) -> Answer<[Intention]> {
+        self.intentionDocuments(toward: destination).map { (documents: [Document]) -> [Intention] in
+            documents.flatMap { $0.intentions(orDenying: nil) }.sorted(by: Intention.isAskedBefore)
+        }
     }
 
     private func intentionDocuments(toward destination: String) -> Answer<[Document]> {
@@ -51,17 +74,22 @@ extension Registry {
     }
 
     /// All intentions whose source is this service or `*`, in order of evaluation.
-    public func intentions(from source: String) -> Answer<[Intention]> {
+    public func intentions(from source: String, at peer: String? = nil) -> Answer<[Intention]> {
         let source = source.asciiLowercased
         return self.configEntries(.serviceIntentions, mentioning: source, Intention.anyone).map { entries in
-            entries.flatMap(\.intentions)
-                .filter { $0.source == Intention.anyone || $0.source.asciiLowercased == source }
+            let all: [Intention] = entries.flatMap(\.allIntentions).filter { $0.peer == peer }
+            return all.filter { $0.source == Intention.anyone || $0.source.asciiLowercased == source }
                 .sorted(by: Intention.isAskedBefore)
         }
     }
 
-    /// All intentions, in order of evaluation.
+    /// All intentions for the services of this mesh, in order of evaluation.
     public func intentions() -> Answer<[Intention]> {
+        self.allIntentions().map { all in all.filter { $0.peer == nil } }
+    }
+
+    /// With those for the services of peers.
+    public func allIntentions() -> Answer<[Intention]> {
         self.documents(ConfigEntry.Kind.serviceIntentions.rawValue).map { documents in
             documents.flatMap { $0.intentions ?? [] }.sorted(by: Intention.isAskedBefore)
         }
@@ -110,9 +138,10 @@ extension [Intention] {
 }
 
 extension Intention {
-    /// In descending order of precedence, then by name.
+    /// In descending order of precedence, then by peer and name.
     static func isAskedBefore(_ left: Intention, _ right: Intention) -> Bool {
         if left.precedence != right.precedence { return left.precedence > right.precedence }
+        if left.peer != right.peer { return (left.peer ?? "") < (right.peer ?? "") }
         let (first, second) = (left.source.asciiLowercased, right.source.asciiLowercased)
         if first != second { return first.utf8.lexicographicallyPrecedes(second.utf8) }
         return left.destination.asciiLowercased.utf8.lexicographicallyPrecedes(right.destination.asciiLowercased.utf8)
@@ -130,16 +159,21 @@ extension Intention {
 extension Document {
     /// In order of evaluation. Nil for an entry that this version can't read.
     fileprivate var intentions: [Intention]? {
-        DecodedDocuments.value(of: [self]) { ConfigEntry(self)?.intentions.sorted(by: Intention.isAskedBefore) }
+        DecodedDocuments.value(of: [self]) { ConfigEntry(self)?.allIntentions.sorted(by: Intention.isAskedBefore) }
+    }
+
+    /// It is unknown whom an unreadable entry would deny, so it denies everyone.
+    fileprivate func intentions(orDenying peer: String?) -> [Intention] {
+        self.intentions ?? [
+            Intention(source: Intention.anyone, destination: self.name, rule: .action(.deny), peer: peer)
+        ]
     }
 }
 
 extension [Document] {
-    /// In order of evaluation. It is unknown whom an unreadable entry would deny, so it denies everyone.
-    fileprivate var enforcedIntentions: [Intention] {
-        self.flatMap {
-            $0.intentions ?? [Intention(source: Intention.anyone, destination: $0.name, rule: .action(.deny))]
-        }
-        .sorted(by: Intention.isAskedBefore)
+    /// In order of evaluation.
+    fileprivate func enforcedIntentions(at peer: String?) -> [Intention] {
+        let all: [Intention] = self.flatMap { $0.intentions(orDenying: peer) }
+        return all.filter { $0.peer == peer }.sorted(by: Intention.isAskedBefore)
     }
 }

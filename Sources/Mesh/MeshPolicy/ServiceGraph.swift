@@ -77,7 +77,7 @@ struct ServiceGraph {
         if entry.kind == .serviceIntentions {
             let needsHTTP =
                 entry.fields.has("JWT")
-                || entry.intentions.contains { if case .permissions = $0.rule { true } else { false } }
+                || entry.allIntentions.contains { if case .permissions = $0.rule { true } else { false } }
             let spoken = self.protocol(of: entry.name)
             guard needsHTTP, !spoken.isHTTP else { return nil }
             return "service \(quote(entry.name)) has protocol \(quote(spoken.rawValue)), "

@@ -31,6 +31,8 @@ public struct ServiceSettings: Sendable, Equatable {
     public var upstreamDefaults = UpstreamSettings()
     /// By service name in lower case. The values already include the defaults.
     public var upstreams: [String: UpstreamSettings] = [:]
+    /// The same for the services of peers, by peer.
+    public var peerUpstreams: [String: [String: UpstreamSettings]] = [:]
     /// How callers in other datacenters reach this service, unless they have a mode of their own.
     public var meshGatewayMode: MeshGatewayMode = .direct
     /// The mode for this service's own calls.
@@ -59,8 +61,9 @@ public struct ServiceSettings: Sendable, Equatable {
         if let serviceDefaults { self.apply(serviceDefaults: serviceDefaults) }
     }
 
-    public func upstream(_ service: String) -> UpstreamSettings {
-        self.upstreams[service.asciiLowercased] ?? self.upstreamDefaults
+    public func upstream(_ service: String, peer: String? = nil) -> UpstreamSettings {
+        if let peer { return self.peerUpstreams[peer]?[service.asciiLowercased] ?? self.upstreamDefaults }
+        return self.upstreams[service.asciiLowercased] ?? self.upstreamDefaults
     }
 
     /// Applies the lowest layer. `Config` has its own names for settings that are fields in `service-defaults`.
@@ -116,7 +119,12 @@ public struct ServiceSettings: Sendable, Equatable {
             var settings = self.upstreamDefaults
             settings.apply(override)
             settings.meshGatewayMode = override.meshGatewayMode
-            self.upstreams[override.text("Name").asciiLowercased] = settings
+            let name: String = override.text("Name").asciiLowercased
+            if let peer = override.peer {
+                self.peerUpstreams[peer, default: [:]][name] = settings
+            } else {
+                self.upstreams[name] = settings
+            }
         }
     }
 }

@@ -61,10 +61,14 @@ extension DestinationRules {
 
 extension Registry {
     /// The result of `decision` with the rule that made it.
+    /// - Parameter peer: of the source. `fallback` does not apply to a peer.
     public func verdict(
-        from source: String, to destination: String, request: RequestFacts?, fallback: Intention.Action
+        from source: String, at peer: String? = nil, to destination: String, request: RequestFacts?,
+        fallback: Intention.Action
     ) -> Answer<Verdict> {
-        let rules = self.rules(toward: destination, fallback: fallback)
+        let rules: Answer<DestinationRules> =
+            peer.map { self.rules(toward: destination, fromPeer: $0) }
+            ?? self.rules(toward: destination, fallback: fallback)
         guard let request else { return rules.map { $0.explain(from: source, request: nil) } }
         let settings = self.serviceSettings(destination)
         // Proxies don't read the requests to a TCP service.

@@ -143,6 +143,13 @@ actor UpstreamFollower {
     }
 
     private nonisolated func followInstances(of target: UpstreamTarget, _ instances: UpstreamInstances) async {
+        if let peer = target.peer {
+            self.logger.warning(
+                "this proxy can't call the service of a peer, because that needs Envoy",
+                metadata: ["service": "\(target.service)", "peer": "\(peer)"])
+            instances.update([])
+            return await self.settle()
+        }
         var query: [(String, String?)] = [("stale", "")]
         // A terminating gateway selects the instances of a subset itself.
         if !target.filter.isEmpty {

@@ -17,6 +17,8 @@ struct UpstreamTarget: Hashable, Sendable {
     var serverName: String?
     /// For the connection and its TLS handshake together.
     var connectTimeout = Self.defaultTimeout
+    /// Only Envoy calls peers, so such a target has no instances here.
+    var peer: String?
 
     static let defaultTimeout = Nanoseconds.seconds(5)
 }
@@ -33,9 +35,10 @@ extension AgentChain {
             let timeout = (target.ConnectTimeout ?? resolver.ConnectTimeout).flatMap(GoDuration.parse) ?? .zero
             return UpstreamTarget(
                 service: target.Service,
-                datacenter: target.Datacenter == self.Datacenter ? datacenter : target.Datacenter,
+                datacenter: target.Datacenter == self.Datacenter ? datacenter : target.Datacenter ?? "",
                 filter: target.Subset?.Filter ?? "", takesOnlyPassing: target.Subset?.OnlyPassing ?? false,
-                serverName: target.SNI, connectTimeout: timeout == .zero ? UpstreamTarget.defaultTimeout : timeout)
+                serverName: target.SNI, connectTimeout: timeout == .zero ? UpstreamTarget.defaultTimeout : timeout,
+                peer: target.Peer)
         }
     }
 }

@@ -69,9 +69,9 @@ struct GateHistory: Sendable {
 }
 
 extension ProxySnapshot {
-    /// The gates of the services whose connections this proxy checks, by service.
+    /// The gates of the services whose connections this proxy checks, by service. Those for peers are by server name.
     public func gates(after last: [String: ConnectionGate], origin: String) -> [String: ConnectionGate] {
-        let guarded: [(String, DestinationRules)] =
+        var guarded: [(String, DestinationRules)] =
             switch self.role {
             case .sidecar(let rules):
                 self.spokenProtocol.isHTTP && self.registration.localPorts.isEmpty
@@ -80,6 +80,10 @@ extension ProxySnapshot {
                 services.filter { !$0.cluster.protocol.isHTTP }.map { ($0.identity.service, $0.rules) }
             case .ingress, .api, .mesh: []
             }
+        let services: Set<String> = Set(guarded.map { $0.0 })
+        for export in self.exports where services.contains(export.service) {
+            guarded.append((export.serverName, export.rules))
+        }
         return Dictionary(guarded.map { ($0, ConnectionGate($1, after: last[$0], origin: origin)) }) { first, _ in first
         }
     }

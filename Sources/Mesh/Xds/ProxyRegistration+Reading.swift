@@ -84,9 +84,7 @@ extension ProxyRegistration {
 
     private mutating func read(gateway: ProxyBlock.MeshGateway, at path: String) -> MeshGatewayMode? {
         var problem: String? = MeshGatewayMode.problem(of: gateway.mode)
-        if gateway.isWanted, self.kind == .meshGateway || self.kind == .terminatingGateway {
-            problem = "this gateway has no upstreams"
-        }
+        if gateway.isWanted, self.kind == .terminatingGateway { problem = "this gateway has no upstreams" }
         if let problem { self.problems.append("\(path)MeshGateway.Mode has no effect: \(problem)") }
         return MeshGatewayMode(rawValue: gateway.mode)
     }
@@ -118,6 +116,7 @@ extension ProxyRegistration {
         upstream.isQuery = block.take(\.destinationType) == "prepared_query"
         upstream.port = block.take(\.destinationPort).asciiLowercased
         upstream.datacenter = block.take(\.datacenter)
+        if case let peer = block.take(\.destinationPeer), !peer.isEmpty { upstream.peer = peer.asciiLowercased }
         let config = ProxyConfig(block.take(\.config), of: .upstream, at: block.path + "Config.")
         upstream.config = config.values
         upstream.bind = try self.readBind(&block, of: upstream.service)
@@ -135,8 +134,11 @@ extension ProxyRegistration {
     /// Such an upstream must not lead to the service that has the same name here.
     private static func whyUnreachable(_ block: inout UpstreamBlock, _ upstream: Upstream) -> String? {
         if upstream.isQuery, !upstream.port.isEmpty { return "a prepared query can't have a DestinationPort" }
-        if !block.take(\.destinationPeer).isEmpty {
-            return "it has a DestinationPeer, but clusters can't be peered"
+        if Place.peer(of: upstream.datacenter.asciiLowercased) != nil {
+            return "its Datacenter is no datacenter's name: name a peer in DestinationPeer"
+        }
+        if upstream.peer != nil, upstream.isQuery || !upstream.port.isEmpty || !upstream.datacenter.isEmpty {
+            return "a DestinationPeer can't be combined with a Datacenter, a DestinationPort or a prepared query"
         }
         for property in [\ProxyBlock.Upstream.destinationNamespace, \.destinationPartition]
         where !["", "default"].contains(block.take(property)) {

@@ -19,6 +19,8 @@ public struct ProxyRegistration: Sendable, Equatable {
         public var port = ""
         /// "" means this datacenter.
         public var datacenter = ""
+        /// The peer that exports the service.
+        public var peer: String?
         public var meshGatewayMode: MeshGatewayMode?
         public var bind = ProxySnapshot.Bind.port(address: "127.0.0.1", port: 0)
         /// The values of its `ProxyConfig`.

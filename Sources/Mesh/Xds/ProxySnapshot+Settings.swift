@@ -16,6 +16,11 @@ extension ProxyRegistration {
         for (name, own) in entries.upstreams where own.connectTimeout == entries.upstreamDefaults.connectTimeout {
             settings.upstreams[name]?.connectTimeout = timeout
         }
+        for (peer, upstreams) in entries.peerUpstreams {
+            for (name, own) in upstreams where own.connectTimeout == entries.upstreamDefaults.connectTimeout {
+                settings.peerUpstreams[peer]?[name]?.connectTimeout = timeout
+            }
+        }
         return settings
     }
 }
@@ -54,6 +59,7 @@ extension ProxySnapshot {
         case .sidecar(let rules):
             self.waitForRoutes(reader.routeTimeouts(toward: self.registration.service))
             self.noteUnreadRequests(rules)
+            for export in self.exports { self.noteUnreadRequests(export.rules) }
             if self.settings.isPermissive, let why = self.whyStrict {
                 self.note(["MutualTLSMode permissive has no effect: \(why)"])
             }
@@ -222,7 +228,7 @@ extension ProxySnapshot {
         var reasons: [String] = []
         var datacenters = [upstream.failedOverFrom ?? upstream.identity.datacenter]
         // A chain that fails is a problem already.
-        if upstream.port.isEmpty, let chain = try? reader.chain(of: upstream.service) {
+        if upstream.port.isEmpty, upstream.identity.peer == nil, let chain = try? reader.chain(of: upstream.service) {
             datacenters += chain.targets.values.map(\.datacenter)
             for case .resolver(let resolver) in chain.nodes.values where !chain.protocol.isHTTP {
                 if resolver.requestTimeout != nil {
@@ -234,8 +240,11 @@ extension ProxySnapshot {
             }
         }
         for datacenter in datacenters.sorted() where !facts.reaches(datacenter) {
-            let why =
-                "the datacenter \(datacenter) can't be reached. Datacenter and Datacenters must name this one or a linked one"
+            let why: String =
+                Place.peer(of: datacenter).map {
+                    "the peer \($0) is unknown, or has no mesh. DestinationPeer and Peer must name an established peering"
+                }
+                ?? "the datacenter \(datacenter) can't be reached. Datacenter and Datacenters must name this one or a linked one"
             if datacenter == upstream.identity.datacenter {
                 self.add([.unusable(upstream: upstream.service, why)])
             } else {

@@ -19,6 +19,10 @@ public struct ProxySnapshot: Sendable, Equatable {
     public var issuers: [TokenIssuer] = []
     /// The clusters of services that the proxy's token may not read. They have no endpoints.
     var hiddenClusters: Set<String> = []
+    /// The services that peers may reach through this sidecar or terminating gateway.
+    var exports: [Export] = []
+    /// True for a sidecar that has had exports. Envoy closes all connections of a listener that begins or ceases to read server names.
+    var readsServerNames: Bool = false
     /// The marks of its `ConnectionGate`s, by service.
     public var gateMarks: [String: String] = [:]
     /// True if the proxy's node advertises an IPv6 address.
@@ -47,7 +51,7 @@ public struct ProxySnapshot: Sendable, Equatable {
         case api([APIGateway.Port])
         /// A gateway from the mesh to services outside of it.
         case terminating([ExternalService])
-        /// A gateway between datacenters.
+        /// A gateway between datacenters or peers.
         case mesh(MeshGateway)
     }
 

@@ -78,6 +78,8 @@ public struct MeshCluster: Sendable, Equatable {
         var gatewayMode: MeshGatewayMode = .direct
         /// Nil unless the cluster belongs to a mesh gateway.
         var relay: MeshGateway.Relay?
+        /// Nil unless the target is at a known peer.
+        var bundle: PeerBundle?
 
         public init(_ service: ServiceIdentity, filter: String = "", takesOnlyPassing: Bool = false) {
             self.service = service
@@ -164,7 +166,7 @@ private struct ChainReader {
         var targets: [MeshCluster.Target] = []
         for id in [resolver.target] + resolver.failover {
             let target = try self.target(id)
-            // `noteUnusedParts` warns of a datacenter without a link.
+            // `noteUnusedParts` warns of a datacenter without a link, and of an unknown peer.
             guard id == resolver.target || self.facts.reaches(target.datacenter) else { continue }
             var made = MeshCluster.Target(
                 self.identity(target), filter: target.filter, takesOnlyPassing: target.takesOnlyPassing)
@@ -212,8 +214,10 @@ private struct ChainReader {
         route.prefixRewrite = action.prefixRewrite
         route.retries = action.retries
         route.hashPolicies = resolvers.lazy.compactMap(\.loadBalancer).map(\.hashPolicies).first { !$0.isEmpty } ?? []
-        let services = try resolvers.map { resolver throws(ChainError) in try self.target(resolver.target).service }
-        let own = services.map(limits)
+        let targets = try resolvers.map { resolver throws(ChainError) in try self.target(resolver.target) }
+        let own: [UpstreamRouting.Limits] = targets.map {
+            $0.peer == nil ? limits($0.service) : UpstreamRouting.Limits()
+        }
         let timeouts = zip(resolvers, own).map {
             $0.requestTimeout ?? self.upstream.protocol.requestTimeout($1.request)
         }

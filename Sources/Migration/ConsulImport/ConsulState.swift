@@ -36,7 +36,11 @@ public struct ConsulState: Sendable {
         case .key?: self.add(key: record.value, seeing)
         case .registration?: self.catalog.add(registration: try record.json)
         case .tombstone?, .chunks?, .federation?, .freeAddress?, .resource?, .peerRoots?, .peerSecrets?: break
-        case .peering?: self.notes.leftOut.add("Peerings: Serai's clusters stand alone")
+        case .peering?:
+            let name: String = record.value["Name"].text
+            self.notes.leftOut.add(
+                "Peerings. Establish them anew under the same names, with Serai on both sides. Their exports, intentions "
+                    + "and resolvers come along", name.isEmpty ? nil : name)
         case let kind?:
             let json: JSONValue = try record.json
             if kind == .index, json.text("Key") != "acl-token-bootstrap" { return }

@@ -24,6 +24,13 @@ extension Translation {
             }
             let isKnown: Bool = stored.map { MeshAuthority($0, sealer: self.target.sealer).continues(former) } ?? false
             state = isKnown ? stored : try MeshAuthority.continuing(former, sealer: self.target.sealer, now: now)
+            // Consul renews a secondary's intermediate under the same root.
+            if isKnown, let stored, !former.material.intermediateCertificate.isEmpty,
+                let next = try? MeshAuthority.continuing(former, sealer: self.target.sealer, now: now),
+                self.signerEnd(next) > self.signerEnd(stored)
+            {
+                state = next
+            }
             if active.number("PrivateKeyBits") > 256 {
                 self.report.remarks.add("The mesh's root keeps its key. The keys that Serai creates are P-256")
             }
@@ -38,6 +45,10 @@ extension Translation {
         }
         guard let state else { return }
         self.add(Document(kind: MeshAuthorityState.kind, name: MeshAuthorityState.name, body: state.json), from: active)
+    }
+
+    private func signerEnd(_ state: MeshAuthorityState) -> Int64 {
+        MeshAuthority(state, sealer: self.target.sealer).signerExpiry?.rawValue ?? 0
     }
 
     private func formerAuthority(_ config: JSONValue, _ active: JSONValue, older: [JSONValue]) -> FormerAuthority {

@@ -43,14 +43,6 @@ extension Translation {
         var json: JSONValue = Self.trimmed(record, kind.shape).without("Hash", "CreateIndex", "ModifyIndex", "Status")
         // A copy of `Config.protocol`.
         if kind == .proxyDefaults { json = json.without("Protocol") }
-        let sources: [JSONValue] = json[field: "Sources"].elements
-        // These never match a caller of this cluster.
-        if kind == .serviceIntentions, sources.contains(where: { !$0.text("Peer").isEmpty }) {
-            self.report.leftOut.add("Intentions for callers of a peer", name)
-            let local: [JSONValue] = sources.filter { $0.text("Peer").isEmpty }
-            if local.isEmpty, json[field: "JWT"].isEmpty { return }
-            json = JSONValue(json.fields.merging(["Sources": .array(local)]) { $1 })
-        }
         var entry: ConfigEntry?
         do throws(ConfigEntryError) {
             entry = try ConfigEntry(reading: HCLValue(json: json))

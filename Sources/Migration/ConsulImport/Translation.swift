@@ -73,7 +73,7 @@ public struct Translation: Sendable {
         self.report.taken =
             [
                 .init("keys", self.state.keyCount), .init("sessions", self.sessions.count), .init("nodes", nodes),
-                .init("service instances", services), .init("intentions", self.rows.intentions().value.count),
+                .init("service instances", services), .init("intentions", self.rows.allIntentions().value.count),
             ]
             + Self.documentKinds.map { name, kinds in
                 .init(name, kinds.reduce(0) { $0 + self.rows.documents($1).value.count })
@@ -136,7 +136,8 @@ public struct Translation: Sendable {
                         "Mesh gateways, which reach only datacenters that are linked to Serai", name)
                 }
                 if proxy[field: "Upstreams"].elements.contains(where: { !$0.text("DestinationPeer").isEmpty }) {
-                    self.report.remarks.add("Proxies with an upstream in a peer, which Serai can't reach", name)
+                    self.report.remarks.add(
+                        "Proxies with an upstream in a peer, which need a new peering before they move", name)
                 }
                 if proxy.text("MutualTLSMode") == "permissive" {
                     self.report.remarks.add(
@@ -157,7 +158,8 @@ public struct Translation: Sendable {
                 let isSame: Bool = sealed?.opened(self.secrets).document == query.document
                 self.add(try ((isSame ? sealed : nil) ?? query.sealed(self.secrets)).document, from: record)
                 if !record[field: "Service"][field: "Failover"].isEmpty {
-                    self.report.remarks.add("Queries whose failover has no effect: queries stay local", name)
+                    self.report.remarks.add(
+                        "Queries whose failover reaches only Serai's linked datacenters and peers", name)
                 }
             } catch {
                 self.report.leftOut.add("Queries: \((error as? JSONError)?.text ?? "\(error)")", name)

@@ -28,17 +28,16 @@ public final class AgentMigration: Relay {
     public func answer(_ request: APIRequest, _ api: HTTPAPI) async throws(APIError) -> APIResponse? { nil }
 
     /// Runs until cancelled.
-    /// - Parameter ended: is called when the servers say that Serai is the owner.
+    /// - Parameter ended: is called each time the servers say that Serai is the owner.
     public func run(ended: () async -> Void) async {
         for await _ in self.news.stream {
             repeat {
-                let phase: MigrationPhase?
-                do { phase = try await MigrationNews(from: self.forwarder).phase } catch { continue }
-                self.isActive.store(phase != nil && phase != .finished, ordering: .relaxed)
-                if phase == nil || phase == .finished {
-                    await ended()
-                    break
-                }
+                let news: MigrationNews
+                do { news = try await MigrationNews(from: self.forwarder) } catch { continue }
+                let isOver: Bool = news.phase == nil || news.phase == .finished
+                self.isActive.store(!isOver || news.isFederated, ordering: .relaxed)
+                if isOver { await ended() }
+                if isOver, !news.isFederated { break }
             } while await pause(.seconds(5))
         }
     }
@@ -58,10 +57,14 @@ public struct MigrationNews: Sendable {
     public private(set) var isConsulLost: Bool = false
     /// False if Serai certainly sends no requests to a server of Consul with the agent's name.
     public private(set) var isFollowed: Bool = true
+    /// True while a write for another datacenter may reach a Consul.
+    private(set) var isFederated: Bool = false
+    /// Why a moved machine would lose another datacenter; "" if it would not. It needs `asksOthers`.
+    public private(set) var obstacle: String = ""
 
-    public init(from forwarder: any RequestForwarder) async throws {
+    public init(from forwarder: any RequestForwarder, asksOthers: Bool = false) async throws {
         let answer: PeerHTTPResponse = try await forwarder.forward(
-            MigrationPath.request("GET", MigrationPath.phase), timeout: .seconds(10))
+            MigrationPath.request("GET", MigrationPath.phase, asksOthers ? "?others" : ""), timeout: .seconds(10))
         // Servers of older versions don't know the path.
         if answer.status == 404 { return }
         guard answer.status == 200 else { throw ConsulFailure(answer.text) }
@@ -71,5 +74,7 @@ public struct MigrationNews: Sendable {
         self.hasCopy = json.text("Copy") == "made"
         self.isConsulLost = json.text("Copy") == "promoted"
         self.isFollowed = json.text("Followed") != "no"
+        self.isFederated = !json.text("Primary").isEmpty
+        self.obstacle = json.text("Obstacle")
     }
 }

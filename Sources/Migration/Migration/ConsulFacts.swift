@@ -23,6 +23,10 @@ public struct ConsulMember: Sendable, Equatable {
 }
 
 extension ConsulClient {
+    func datacenters() async throws(ConsulFailure) -> [String] {
+        try await self.json("/v1/catalog/datacenters").elements.compactMap(\.text)
+    }
+
     /// The members, by `ConsulNode.key` of their names.
     /// - Parameter withLeft: adds those that have left, and that the gossip still remembers.
     public func members(withLeft: Bool = false) async throws(ConsulFailure) -> [ByteKey: ConsulMember] {
@@ -53,15 +57,21 @@ public struct ConsulFacts: Sendable {
     /// A migration can't begin with these.
     public private(set) var obstacles: [String] = []
     public private(set) var remarks: [String] = []
-    private var otherDatacenters: Set<String> = []
+    private(set) var otherDatacenters: Set<String> = []
+    private var primary: String = ""
+    /// These count only in a federation.
+    private var flaws: Set<String> = []
 
     /// A new migration can't begin with these. One that runs may still get other addresses.
     public var refusals: [String] {
         if self.otherDatacenters.isEmpty { return [] }
-        return [
-            "Consul is federated with \(listing(self.otherDatacenters)), and a federation can't move yet. Moved machines "
-                + "would lose the other datacenters, and the tokens that only the primary has"
-        ]
+        return self.flaws.sorted().map { "Consul is federated with \(listing(self.otherDatacenters)), but \($0)" }
+    }
+
+    /// Nil for a single datacenter, and for a federation that can't move.
+    var federation: ConsulFederation? {
+        guard !self.otherDatacenters.isEmpty, self.flaws.isEmpty else { return nil }
+        return ConsulFederation(own: self.datacenter, primary: self.primary, others: self.otherDatacenters.sorted())
     }
 
     /// Below this, the blocking queries of a few dozen machines use up the connections.
@@ -85,9 +95,29 @@ public struct ConsulFacts: Sendable {
             self.remarks.append(
                 "Moved machines depend on this one address. Repeat -consul for each of the \(servers) servers")
         }
-        let others: [String] = try await client.json("/v1/catalog/datacenters").elements.compactMap(\.text)
+        let others: [String] = try await client.datacenters()
         self.otherDatacenters = self.otherDatacenters.union(others).subtracting([self.datacenter, ""])
+        // This names no step, because a migration that began alone may stay alone.
+        if self.federation != nil {
+            self.remarks.append(
+                "Consul is federated with \(listing(self.otherDatacenters)), and its primary is \(self.primary): "
+                    + "see \"Migrating a federation\" in the manual")
+        }
         self.remarks += self.settings.remarks
+    }
+
+    private mutating func inspectFederation(_ details: JSONValue, hasAccessControl: Bool) {
+        self.primary = details.text("PrimaryDatacenter")
+        // A secondary does not list a primary that it has not reached.
+        self.otherDatacenters.insert(self.primary)
+        if self.primary.isEmpty {
+            self.flaws.insert("it has no primary. Give all its servers the same primary_datacenter")
+        } else if hasAccessControl, self.primary != self.datacenter, !details.flag("ACLTokenReplication") {
+            self.flaws.insert("only its primary has the global tokens. Set acl.enable_token_replication here")
+        }
+        if details.flag("ConnectMeshGatewayWANFederationEnabled") {
+            self.flaws.insert("its servers connect through mesh gateways, and Serai's can't. Connect them directly")
+        }
     }
 
     private mutating func inspect(_ own: JSONValue, at address: String, hasAccessControl: Bool) {
@@ -102,8 +132,7 @@ public struct ConsulFacts: Sendable {
         (self.version, self.datacenter) = (config.text("Version"), config.text("Datacenter"))
         self.servers.append(config.text("NodeName"))
         self.settings.add(own, hasAccessControl: hasAccessControl)
-        // A secondary does not list a primary that it has not reached.
-        self.otherDatacenters.insert(details.text("PrimaryDatacenter"))
+        self.inspectFederation(details, hasAccessControl: hasAccessControl)
         let connections: UInt64 = details.number("HTTPMaxConnsPerClient")
         if (1..<Self.enoughConnections).contains(connections) {
             self.remarks.append(

@@ -13,6 +13,8 @@ struct MigrationRecord: Sendable, Equatable, Codable {
     var servers: [String]?
     /// Their settings at the last start, for a finish without them.
     var settings: ConsulSettings?
+    /// Nil for a single datacenter, and once all have finished.
+    var federation: ConsulFederation?
     /// `ConsulAccess`, sealed. "" after the end.
     var sealedAccess: String = ""
     /// Serai's indexes are above this, and Consul's are not. 0 before the first copy.
@@ -30,7 +32,7 @@ struct MigrationRecord: Sendable, Equatable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case phase, addresses, servers, settings, sealedAccess, indexFloor, consulIndex, mayGoBack, finish, attempts,
-            outcome
+            outcome, federation
     }
 
     static let kind: String = "migration"

@@ -93,6 +93,7 @@ extension MigrationRoutes {
         finished.sealedAccess = ""
         finished.outcome = FinishOutcome(
             id: wish.id, copyAgeMilliseconds: age, uncheckedServers: unchecked.isEmpty ? nil : unchecked)
+        if let federation = record.federation, federation.isSecondary { finished.outcome?.primary = federation.primary }
         let rows: RowCopy
         do { rows = try RowCopy(promoting: registry, sessions: sessions, with: finished) } catch {
             throw APIError(500, "the copy's sessions can't be restored: \(error)")

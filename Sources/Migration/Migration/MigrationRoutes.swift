@@ -37,7 +37,8 @@ public struct MigrationRoutes: Sendable {
             },
             self.forServers(MigrationPath.writes) { migration, _, _ in await migration.passedWrites() },
             self.forServers(MigrationPath.status) { migration, request, _ in
-                await migration.status(isFresh: request.query.has("fresh"))
+                if request.query.has("new") { return await migration.statusOfNewCopy() }
+                return await migration.status(isFresh: request.query.has("fresh"))
             },
         ]
     }
@@ -83,18 +84,31 @@ public struct MigrationRoutes: Sendable {
         // A server that lags may not know of the start yet. An agent would then stop standing in for Consul's.
         let registry: Registry = try await api.view(.default).registry
         let record: MigrationRecord? = try ServerMigration.readRecord(in: registry)
+        if request.isOwnCallOfLink, let migration {
+            let isForFinish: Bool = request.query.has("finish")
+            let standing: ConsulFederation.Standing = await migration.standing(of: record, isForFinish: isForFinish)
+            return Self.answer(standing)
+        }
         let node: Node? = request.origin.flatMap { registry.node(named: $0).value }
         let isReachable: Bool = self.migration?.state.withLock { $0.isReachable } ?? true
         let isFollowed: Bool =
             record?.servers?.contains { $0.asciiLowercased == request.origin?.asciiLowercased } ?? true
-        return Self.answer([
+        var fields: [String: String] = [
             "Lease": node.flatMap { registry.check(Registry.agentCheckID, onNode: $0.name) } == nil ? "no" : "yes",
             "Followed": isFollowed ? "yes" : "no",
             "Copy": record?.outcome?.copyAgeMilliseconds != nil
                 ? "promoted" : CopyStamp.document(in: registry) == nil ? "none" : "made",
             "Phase": record?.phase.rawValue ?? "none", "Finish": record?.finish == nil ? "none" : "asked",
             "Node": node == nil ? "unknown" : "known", "Consul": isReachable ? "reachable" : "away",
-        ])
+        ]
+        if let federation = record?.federation {
+            fields["Primary"] = federation.primary
+            if request.query.has("others"), let migration {
+                let news: [String: String] = await migration.news(of: federation)
+                fields.merge(news) { $1 }
+            }
+        }
+        return Self.answer(fields)
     }
 
     private func status(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
@@ -110,8 +124,9 @@ public struct MigrationRoutes: Sendable {
     static func store(_ record: MigrationRecord, over index: UInt64, _ api: HTTPAPI, _ request: APIRequest)
         async throws(APIError)
     {
+        let level: UInt32 = record.federation == nil ? Registry.copiesLevel : Registry.linksLevel
         let isWritten: Bool = try await api.write(request, needs: nil) { documents throws(ClusterError) in
-            try await documents.prepareServers(for: Registry.copiesLevel)
+            try await documents.prepareServers(for: level)
             return try await documents.put(record.document, ifModifiedAt: index)
         }
         if !isWritten { throw APIError(409, "the migration has changed meanwhile: try again") }
@@ -146,6 +161,14 @@ public struct MigrationRoutes: Sendable {
         record.addresses = wish.addresses
         record.servers = facts.servers
         record.settings = facts.settings
+        // A migration that began alone stays alone, unless its operator links the cluster.
+        if record.modifyIndex == 0 || record.federation != nil || registry.hasLinksDocument {
+            // Finished datacenters may have left Consul, and still send their writes here.
+            record.federation = facts.federation ?? record.federation
+        }
+        record.federation?.others = facts.otherDatacenters.sorted()
+        // A secondary that now stands alone must not wait for its former primary.
+        if facts.otherDatacenters.isEmpty { record.federation?.primary = facts.datacenter }
         do { record.sealedAccess = try wish.access.sealed(try api.server.tokenSecrets) } catch {
             throw APIError(500, "\(error)")
         }
@@ -233,12 +256,13 @@ public struct MigrationRoutes: Sendable {
 extension ServerMigration {
     /// Only the leader knows the whole status.
     /// - Parameter isFresh: copies first, so that the comparison is that of this moment.
-    fileprivate func status(isFresh: Bool) async -> MigrationStatus {
+    func status(isFresh: Bool) async -> MigrationStatus {
         let mirror: Mirror? = self.state.withLock { $0.mirror }
         if isFresh { await mirror?.catchUp(within: .seconds(4)) }
         var status: MigrationStatus = MigrationStatus()
         guard let record = self.cluster.currentView?.reading({ MigrationRecord(in: $0) }) else { return status }
         (status.phase, status.addresses) = (record.phase, record.addresses)
+        status.primary = record.federation?.primary
         (status.finish, status.outcome) = (record.finish, record.outcome)
         if record.phase == .finished {
             status.comparisons = record.outcome?.comparisons ?? []

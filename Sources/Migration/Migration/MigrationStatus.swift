@@ -47,9 +47,12 @@ public struct FinishOutcome: Sendable, Equatable, Codable {
     public var copyAgeMilliseconds: UInt64?
     /// The servers of Serai whose settings a finish without Consul could not check. Nil if there are none.
     public var uncheckedServers: [String]?
+    /// Nil unless this datacenter is a secondary.
+    public var primary: String?
 
     private enum CodingKeys: String, CodingKey {
         case copyAgeMilliseconds = "CopyAgeMilliseconds"
+        case primary = "PrimaryDatacenter"
         case uncheckedServers = "UncheckedServers"
         case id = "ID"
         case obstacles = "Obstacles"
@@ -102,6 +105,8 @@ public struct MigrationStatus: Sendable, Codable {
     /// Nil without a migration.
     public var phase: MigrationPhase?
     public var addresses: [String] = []
+    /// The primary of a federated Consul, until all datacenters have finished.
+    public var primary: String?
     public var machines: [Machine] = []
     /// How long ago the catalog and the other records were known to be Consul's. Nil if that is unknown.
     public var catalogAgeMilliseconds: UInt64?
@@ -117,6 +122,7 @@ public struct MigrationStatus: Sendable, Codable {
     private enum CodingKeys: String, CodingKey {
         case phase = "Phase"
         case addresses = "Consul"
+        case primary = "PrimaryDatacenter"
         case machines = "Machines"
         case catalogAgeMilliseconds = "CatalogAgeMilliseconds"
         case recordsAgeMilliseconds = "RecordsAgeMilliseconds"

@@ -34,7 +34,8 @@ extension Mirror {
     /// Looks for what stands against the finish, while writes go on.
     private func prepare(_ request: FinishRequest) async throws -> (last: Translation, obstacles: [String]) {
         let first: Translation = try await self.copy()
-        let found: [String] = try await self.obstacles(first, request, since: nil, PassedWrites())
+        var found: [String] = try await self.obstacles(first, request, since: nil, PassedWrites())
+        found += try await self.obstaclesElsewhere(first, request)
         if !found.isEmpty { return (first, found) }
         let end: Instant = SystemClock.now() + .milliseconds(UInt64(request.watchMilliseconds))
         while SystemClock.now() < end {
@@ -48,6 +49,7 @@ extension Mirror {
         let spent: UInt64 = SystemClock.now().since(began).rawValue / 1_000_000
         var obstacles: [String] = try await self.obstacles(
             last, request, since: first, await self.passedWrites(.seconds(2)))
+        obstacles += try await self.obstaclesElsewhere(last, request)
         if spent > request.pauseMilliseconds {
             obstacles.append(
                 "One copy of Consul's state takes \(spent) ms, and writes would wait that long. To allow it, run again with "
@@ -66,6 +68,7 @@ extension Mirror {
         let passed: PassedWrites = await self.passedWrites(.milliseconds(500))
         var record: MigrationRecord = try await self.step(from: draining) { $0.phase = .copying }
         let last: Translation = try await self.translation(&record)
+        async let atPrimary: String? = self.obstacleAtPrimary(of: before.federation)
         async let listed: [ByteKey: ConsulMember] = self.client.members()
         let obstacles: [String] = try await self.obstacles(last, request, since: earlier, passed)
         let members: [ByteKey: ConsulMember] = try await listed
@@ -96,10 +99,16 @@ extension Mirror {
             "The \($0.kind) differ: \(listing($0.differing))"
         }
         if !unequal.isEmpty { return unequal }
+        if let obstacle = await atPrimary { return [obstacle] }
         let pause: UInt64 = SystemClock.now().since(began).rawValue / 1_000_000
-        _ = try await self.step(from: record) { record in
-            (record.phase, record.finish, record.sealedAccess) = (.finished, nil, "")
-            record.outcome = FinishOutcome(id: request.id, pauseMilliseconds: pause, comparisons: comparisons)
+        var finished: MigrationRecord = record
+        (finished.phase, finished.finish, finished.sealedAccess) = (.finished, nil, "")
+        finished.outcome = FinishOutcome(id: request.id, pauseMilliseconds: pause, comparisons: comparisons)
+        if let federation = record.federation, federation.isSecondary {
+            finished.outcome?.primary = federation.primary
+            try await self.becomeSecondary(of: federation.primary, from: record, to: finished)
+        } else {
+            _ = try await self.step(from: record) { $0 = finished }
         }
         self.logger.notice("the migration is finished: Serai owns all data", metadata: ["pause_ms": "\(pause)"])
         return []
@@ -138,8 +147,10 @@ extension Mirror {
         }
         found += now.usersOfServers
         if let earlier {
+            let record: MigrationRecord? = self.cluster.currentView.flatMap { MigrationRecord(in: $0.registry) }
+            let isSecondary: Bool = record?.federation?.isSecondary ?? false
             let changes: [String] = try await NIOThreadPool.singleton.runIfActive {
-                passed.others(from: earlier, to: now)
+                passed.others(from: earlier, to: now, isSecondary: isSecondary)
             }
             add(changes) {
                 "Others still write to Consul, without Serai: \($0). Give them the address of an agent of Serai"

@@ -21,6 +21,8 @@ final class Mirror: Sendable {
         /// This counter rises when a copy is wanted. `copied` follows when one that began afterwards has ended.
         var wanted: UInt64 = 1
         var copied: UInt64 = 0
+        /// The mirror does not rest until `copied` reaches this.
+        var urgent: UInt64 = 0
         /// When the last complete copy began.
         var copiedAt: Instant?
         var comparisons: [Comparison] = []
@@ -40,6 +42,7 @@ final class Mirror: Sendable {
 
     let cluster: any ServerAPI
     let client: ConsulClient
+    let links: @Sendable () -> (any DatacenterAPI)?
     let logger: Logger
     let state: Mutex<State> = Mutex(State())
     /// Asks all servers what they have passed on to Consul. They answer when none of these writes is under way.
@@ -50,10 +53,12 @@ final class Mirror: Sendable {
     private static let longestPause: Nanoseconds = .seconds(30)
 
     init(
-        cluster: any ServerAPI, sealer: Sealer, client: ConsulClient, logger: Logger,
+        cluster: any ServerAPI, sealer: Sealer, client: ConsulClient,
+        links: @escaping @Sendable () -> (any DatacenterAPI)?, logger: Logger,
         passedWrites: @escaping @Sendable (Nanoseconds) async -> PassedWrites
     ) {
         (self.cluster, self.sealer, self.client, self.logger) = (cluster, sealer, client, logger)
+        self.links = links
         self.passedWrites = passedWrites
     }
 
@@ -74,8 +79,22 @@ final class Mirror: Sendable {
 
     /// Returns when a copy that has begun after this call is in the log, or after `time`.
     func catchUp(within time: Nanoseconds) async {
+        _ = await self.hasCopied(self.askForCopy(), by: SystemClock.now() + time)
+    }
+
+    /// Catches up without a rest for Consul.
+    /// - Returns: false if the time was too short.
+    func copiesAtOnce(within time: Nanoseconds) async -> Bool {
         let (wanted, end): (UInt64, Instant) = (self.askForCopy(), SystemClock.now() + time)
-        while self.state.withLock({ $0.copied }) < wanted, SystemClock.now() < end, await pause(.milliseconds(20)) {}
+        self.state.withLock { $0.urgent = max($0.urgent, wanted) }
+        return await self.hasCopied(wanted, by: end)
+    }
+
+    private func hasCopied(_ wanted: UInt64, by end: Instant) async -> Bool {
+        while self.state.withLock({ $0.copied }) < wanted {
+            guard SystemClock.now() < end, await pause(.milliseconds(20)) else { return false }
+        }
+        return true
     }
 
     @discardableResult
@@ -125,7 +144,8 @@ final class Mirror: Sendable {
             else { continue }
             let began: Instant = SystemClock.now()
             let isWanted: Bool = self.state.withLock { $0.wanted > $0.copied }
-            guard record.finish != nil || began >= (isWanted ? earliest : latest) else { continue }
+            let isUrgent: Bool = self.state.withLock { $0.urgent > $0.copied }
+            guard record.finish != nil || isUrgent || began >= (isWanted ? earliest : latest) else { continue }
             do {
                 if record.finish != nil { try await self.finish() } else { try await self.copy() }
                 self.note("copy Consul's records", nil)

@@ -69,7 +69,8 @@ struct PassedWrites: Sendable, Codable {
     }
 
     /// The changes between two states that none of these writes explains.
-    func others(from old: Translation, to new: Translation) -> [String] {
+    /// - Parameter isSecondary: skips the shared records. Consul replicates them from the primary, which keeps them.
+    func others(from old: Translation, to new: Translation, isSecondary: Bool) -> [String] {
         var found: [String] = []
         let isPassed = { (key: ByteKey) -> Bool in
             self.keys.contains(key.bytes) || self.trees.contains { key.bytes.starts(with: $0) }
@@ -93,12 +94,14 @@ struct PassedWrites: Sendable, Codable {
         for kind in Translation.documentKinds.flatMap(\.kinds) where kind != MeshAuthorityState.kind {
             let subject: String = kind.hasPrefix("acl-") ? "acl" : kind == PreparedQuery.kind ? "query" : "config"
             if self.subjects.contains(subject) { continue }
-            let documents: [Document] = new.rows.documents(kind).value
+            let isOwn: (Document) -> Bool = { !isSecondary || !$0.isShared }
+            let documents: [Document] = new.rows.documents(kind).value.filter(isOwn)
             found += documents.filter { $0.modifyIndex > since && !(kind == AccessToken.kind && self.has($0.name)) }.map
             { "\(kind) \($0.name)" }
             // Consul itself removes a token that has expired, and a query whose session has ended.
             if kind == AccessToken.kind || subject == "query" { continue }
-            found += Set(old.rows.documents(kind).value.map(\.name)).subtracting(documents.map(\.name)).map {
+            let former: [Document] = old.rows.documents(kind).value.filter(isOwn)
+            found += Set(former.map(\.name)).subtracting(documents.map(\.name)).map {
                 "\(kind) \($0)"
             }
         }

@@ -106,6 +106,12 @@ extension ServerMigration: Relay {
                 throw APIError(
                     409, "Consul owns the data until serai migrate finish: deregister the instance at its agent")
             }
+            if request.hasIndexOfCopy {
+                throw APIError(
+                    409,
+                    "Consul owns the config entries until the primary's serai migrate finish: read the index and write "
+                        + "with ?dc=\(self.cluster.identity.datacenter)")
+            }
             // Count first: whoever begins the pause after the next read will wait for this write.
             self.state.withLock { $0.writesUnderWay += 1 }
             let answer: PeerHTTPResponse?
@@ -220,6 +226,12 @@ extension ServerMigration: Relay {
     {
         // A query runs near the machine that asks, and has no index.
         if request.relayedRoute?.pattern.description == "/v1/query/*", request.rest.contains(UInt8(ascii: "/")) {
+            return nil
+        }
+        // Consul takes the request for a local one, and would show no WAN addresses.
+        if route == .discovery, api.translates(request),
+            request.path.starts(with: "/v1/catalog/".utf8) || request.path.starts(with: "/v1/health/".utf8)
+        {
             return nil
         }
         // A server that is cut off must not renew a session at Consul after the finish.

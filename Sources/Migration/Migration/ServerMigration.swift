@@ -32,13 +32,19 @@ public final class ServerMigration: Sendable {
     let logger: Logger
     let state: Mutex<State> = Mutex(State())
     /// True until the state shows that there is no migration. So a server that has just started can't take a write by mistake.
+    /// It stays true until the whole federation has finished, because a write for another datacenter must not be repeated.
     let isActive: Atomic<Bool> = Atomic(true)
     let requests: Atomic<Int> = Atomic(0)
     let lookups: Atomic<Int> = .init(0)
+    let links: @Sendable () -> (any DatacenterAPI)?
     private let sealer: Sealer
     private let leads: @Sendable () -> Bool
 
-    public init(cluster: any ServerAPI, sealer: Sealer, leads: @escaping @Sendable () -> Bool, logger: Logger) {
+    public init(
+        cluster: any ServerAPI, sealer: Sealer, leads: @escaping @Sendable () -> Bool,
+        links: @escaping @Sendable () -> (any DatacenterAPI)? = { nil }, logger: Logger
+    ) {
+        self.links = links
         (self.cluster, self.sealer, self.leads, self.logger) = (cluster, sealer, leads, logger)
     }
 
@@ -52,7 +58,8 @@ public final class ServerMigration: Sendable {
             }
             if isUnreadable { self.logger.error("\(Self.unreadableRecord.text)") }
             let isActive: Bool = record != nil && record?.phase != .finished
-            self.isActive.store(isActive || isUnreadable, ordering: .sequentiallyConsistent)
+            self.isActive.store(
+                isActive || isUnreadable || record?.federation != nil, ordering: .sequentiallyConsistent)
             if isActive {
                 await withDiscardingTaskGroup { group in
                     group.addTask { await self.probe() }
@@ -60,6 +67,9 @@ public final class ServerMigration: Sendable {
                     group.cancelAll()
                 }
                 self.interrupt { _ in true }
+            } else if let record, record.federation != nil {
+                if self.leads() { await self.forgetFederationIfMoved(record) }
+                _ = await pause(.seconds(1))
             } else if (try? await self.cluster.waitForChange(of: watch, after: index, timeout: .seconds(3600))) == nil {
                 _ = await pause(.seconds(1))
             }
@@ -118,7 +128,8 @@ public final class ServerMigration: Sendable {
                 running?.task.cancel()
                 running = client.map { client in
                     let mirror: Mirror = Mirror(
-                        cluster: self.cluster, sealer: self.sealer, client: client, logger: self.logger
+                        cluster: self.cluster, sealer: self.sealer, client: client, links: self.links,
+                        logger: self.logger
                     ) {
                         [weak self] in await self?.passedWritesOfAll(within: $0) ?? PassedWrites()
                     }

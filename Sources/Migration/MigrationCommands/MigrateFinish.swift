@@ -68,12 +68,22 @@ struct MigrateFinish: AsyncParsableCommand {
         }
         if self.api.format == .json { return }
         if let age = outcome.copyAgeMilliseconds {
+            if let primary = outcome.primary {
+                Output.error(
+                    "Warning: changes of tokens and config entries in \(Output.harmless(primary)) arrive only after "
+                        + "\(Invocation.programName) datacenter accept.")
+            }
             return Output.line(
                 MigrateStatus.promotion(age: age) + " Never start Consul's servers again.\n"
                     + "Run \(Invocation.programName) migrate node on the machines that have not moved. They count as healthy until then."
             )
         }
         Output.line(MigrateStatus.table(outcome.comparisons))
+        if let primary = outcome.primary {
+            return Output.line(
+                "\nSerai owns this datacenter's data. Writes waited \(outcome.pauseMilliseconds) ms. Switch off Consul's servers here now.\n"
+                    + "Finish the other secondaries, and then \(Output.harmless(primary)).")
+        }
         Output.line(
             "\nSerai owns all data. Writes waited \(outcome.pauseMilliseconds) ms. Switch off Consul's servers now.")
     }

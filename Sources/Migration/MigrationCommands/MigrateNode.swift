@@ -262,6 +262,9 @@ struct MigrateNode: AsyncParsableCommand {
                 "this is a server to which Serai sends requests. Run serai migrate start with interim servers only: see "
                     + "\"Servers that also run services\" in the manual")
         }
+        guard news.obstacle.isEmpty else {
+            throw unchanged("this machine would lose another datacenter: \(Output.harmless(news.obstacle))")
+        }
         guard isServer ? news.hasCopy : news.hasNode else {
             throw unchanged("Serai's copy of Consul lacks this machine so far: see serai migrate status")
         }
@@ -336,7 +339,7 @@ struct MigrateNode: AsyncParsableCommand {
     private func isFinished(_ machine: AgentMachine) async throws -> Bool {
         guard self.goesBack else { return false }
         let reply: AgentReply? = try? await machine.client.respond(
-            .GET, AgentMachine.phasePath, query: [], body: nil, timeout: .seconds(10))
+            .GET, AgentMachine.phasePath, query: [("others", nil)], body: nil, timeout: .seconds(10))
         guard let reply, reply.status == 200 else {
             if self.isForced { return false }
             throw unchanged(
@@ -345,6 +348,12 @@ struct MigrateNode: AsyncParsableCommand {
         }
         let answer: [String: String] = try reply.decoded([String: String].self)
         if answer["Phase"] != MigrationPhase.following.rawValue || answer["Finish"] == "asked" { return true }
+        if let names = answer["Finishing"], !names.isEmpty {
+            throw unchanged("the migration is finished or being finished in \(Output.harmless(names))")
+        }
+        if let names = answer["Silent"], !names.isEmpty, !self.isForced {
+            throw unchanged("the migration may be finished in \(Output.harmless(names)). If it is not, add -force")
+        }
         if answer["Consul"] == "away", !self.isForced {
             throw unchanged(
                 "Consul's servers are away or have no leader, so its agent could not respond. If this machine reaches them, add -force"

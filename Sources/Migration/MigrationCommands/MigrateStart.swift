@@ -37,11 +37,14 @@ struct MigrateStart: AsyncParsableCommand {
         }
         _ = try await client.putMigration("", request, failing: "Error starting the migration at Serai")
         let status: MigrationStatus = try await self.firstCopy(client, consulToken: request.access.token.exposed)
+        let next: String =
+            status.primary.map { "Start in all datacenters, and link them to \(Output.harmless($0)). Then run" }
+            ?? "Run"
         Output.line(
             self.api.format == .json
                 ? try JSONText.of(status)
                 : "Serai follows Consul now, and Consul's tokens count on both sides.\n"
-                    + "Run \(Invocation.programName) migrate node on each machine with a client agent.")
+                    + "\(next) \(Invocation.programName) migrate node on each machine with a client agent.")
     }
 
     /// The copy replaces the tokens, so the operator's may end while this waits.

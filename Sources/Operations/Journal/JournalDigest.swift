@@ -255,8 +255,8 @@ struct JournalDigest: Sendable {
     /// The intentions of a destination are stored together, so their differences are found here.
     private mutating func intentions(_ before: Document?, _ after: Document?, _ entry: LoggedChanges) -> [JournalRow] {
         func bySource(_ document: Document?) -> [String: Intention] {
-            let intentions = document.flatMap { ConfigEntry($0) }?.intentions ?? []
-            return Dictionary(intentions.map { ($0.source, $0) }) { first, _ in first }
+            let intentions = document.flatMap { ConfigEntry($0) }?.allIntentions ?? []
+            return Dictionary(intentions.map { ($0.sourceText, $0) }) { first, _ in first }
         }
         let (old, new) = (bySource(before), bySource(after))
         var rows: [JournalRow] = []

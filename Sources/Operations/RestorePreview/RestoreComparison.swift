@@ -152,9 +152,9 @@ public struct RestoreComparison {
             return ("\($0.kind.rawValue)/\($0.documentName)", "\($0.kind.rawValue)/\($0.name)", content.body)
         }
         let intentions = self.compare(
-            "intentions", { $0.configEntries(.serviceIntentions).value.flatMap(\.intentions) }
+            "intentions", { $0.configEntries(.serviceIntentions).value.flatMap(\.allIntentions) }
         ) {
-            ("\($0.source)\0\($0.destination)", "\($0.source) => \($0.destination)", $0.rule)
+            ("\($0.sourceText)\0\($0.destination)", "\($0.sourceText) => \($0.destination)", $0.rule)
         }
         return [entries, intentions]
     }

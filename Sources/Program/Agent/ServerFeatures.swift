@@ -5,6 +5,7 @@ import ClusterAPI
 import Federation
 import IdentityProviders
 import OperatorRoutes
+import Peering
 import Server
 
 /// The features that only a server has. A client agent forwards the requests for these.
@@ -16,10 +17,14 @@ struct ServerFeatures: Sendable {
     let entries: BootstrapEntries
     let identities: any IdentityProviders
     let links: DatacenterLinks
+    let peerings: Peerings
 
     init(_ server: Server, _ node: NodeContext) {
         self.server = server
         self.links = DatacenterLinks(server, access: AccessMode(node.configuration.access), logger: node.logger)
+        self.peerings = Peerings(
+            server, directory: node.configuration.dataDirectory, isEnabled: node.configuration.allowsPeering,
+            logger: node.logger)
         self.backups = ServerBackups.scheduler(server, node.configuration, node.logger)
         self.snapshots = ServerSnapshots(
             server: server, scheduler: self.backups,

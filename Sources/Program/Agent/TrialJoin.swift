@@ -38,7 +38,7 @@ public struct TrialJoin: Sendable {
             throw error
         }
         do {
-            self.news = try await MigrationNews(from: link)
+            self.news = try await MigrationNews(from: link, asksOthers: true)
             let end: Instant = SystemClock.now() + .seconds(10)
             // The leader is about to give a machine that has just returned to Consul. It must not do so after this move.
             while self.news.phase == .following,
@@ -46,7 +46,7 @@ public struct TrialJoin: Sendable {
                 SystemClock.now() < end
             {
                 try await Task.sleep(for: .milliseconds(100))
-                self.news = try await MigrationNews(from: link)
+                self.news = try await MigrationNews(from: link, asksOthers: true)
             }
         } catch {
             await link.stop()

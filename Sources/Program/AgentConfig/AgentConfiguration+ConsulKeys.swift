@@ -34,7 +34,7 @@ extension ConfigurationKeys {
         .ignored("connect.ca_config.rotation_period", "it has no effect in Consul either"),
         .ignored("connect.ca_config.existing_arn", otherCA), .ignored("connect.ca_config.delete_on_exit", otherCA),
         .ignored("xds", "update_max_per_second", "changes are sent at once"),
-        .ignored("peering", "enabled test_allow_peer_registrations", noFederation),
+        .ignored("peering.test_allow_peer_registrations", notForUsers),
         .ignored("enable_central_service_config", "configuration entries always apply"),
     ]
 

@@ -373,6 +373,9 @@ enum ConfigurationKeys {
             "disable_coordinates", .negatedFlag(\.hasCoordinates), default: "false",
             "this node measures no round-trip times and serves no coordinates"),
         .used(
+            "peering.enabled", .lenientFlag(\.allowsPeering), default: "true",
+            "with `false`, this server makes no peerings and has no connections to peers"),
+        .used(
             "disable_http_unprintable_char_filter", .negatedFlag(\.http.refusesUnprintablePaths), default: "false",
             "accept paths with unprintable characters"),
         .used(

@@ -123,6 +123,8 @@ public struct AgentConfiguration: Sendable {
 
     /// False when this node does not take part in the network coordinates.
     public var hasCoordinates = true
+    /// `peering.enabled`
+    public var allowsPeering: Bool = true
 
     public var access = AccessSettings()
     /// The tokens that this node uses itself. They are never logged.

@@ -57,6 +57,15 @@ extension ConfigurationSetting {
         self.reading(.flag, property) { $0.reader.flag($0.key) }
     }
 
+    /// A `lenient` flag. It has no shape, because a wrong shape is always an error.
+    static func lenientFlag(_ property: Property<Bool>) -> Self {
+        self.reading(.any, property) { input throws(AgentConfigurationError) -> Bool? in
+            if let value = input.reader.flag(input.key) { return value }
+            if case .some = input.reader.tree.value(at: input.key) { throw input.invalid("must be true or false") }
+            return nil
+        }.lenient()
+    }
+
     /// The property says the opposite of the key.
     static func negatedFlag(_ property: Property<Bool>) -> Self {
         self.reading(.flag, property) { input in input.reader.flag(input.key).map { !$0 } }

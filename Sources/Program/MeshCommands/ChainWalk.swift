@@ -30,6 +30,11 @@ public struct ChainWalk: Sendable {
         self.go(chain.StartNode, in: chain, share: 100, request, depth: 0)
     }
 
+    /// A call between peers follows no chain of the called service.
+    init(straightTo target: AgentChain.Target, _ request: RequestFacts?) {
+        self.branches = [Branch(share: 100, targets: [target], request: request)]
+    }
+
     private mutating func go(
         _ name: String, in chain: AgentChain, share: Double, _ request: RequestFacts?, depth: Int
     ) {

@@ -140,6 +140,7 @@ struct ConfigWrite: AsyncParsableCommand {
             throw CommandFailure("Config entry not updated: \(name.text)")
         }
         self.api.showDone("Config entry written: \(name.text)")
+        if let warning = answer.headers["x-serai-warning"] { Output.error("Warning: \(name.text): \(warning)") }
         guard let new else {
             return Output.error(
                 "Warning: \(name.text): this program can't read the entry, so it is unknown whether all its settings "

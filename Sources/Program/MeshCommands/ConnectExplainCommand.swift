@@ -23,6 +23,8 @@ struct ConnectExplain: AsyncParsableCommand {
     @Option(name: .customLong("method"), help: "The request's method; GET by default.") var method: String?
     @Option(name: .customLong("header"), help: "A header of the request as name:value; repeatable.") var headers:
         [String] = []
+    @Option(name: .customLong("peer"), help: "The destination is a service of this peer.") var peer: String?
+    @Option(name: .customLong("source-peer"), help: "The source is a service of this peer.") var sourcePeer: String?
     @Argument(help: .init("Source and destination.", valueName: "source and destination")) var arguments: [String] = []
 
     func run() async throws {
@@ -41,19 +43,30 @@ struct ConnectExplain: AsyncParsableCommand {
         guard self.arguments.count == 2 else {
             throw CommandFailure("Error: command requires exactly two arguments: source and destination")
         }
-        let (source, destination) = (self.arguments[0], self.arguments[1])
+        let (origin, destination): (IntentionSource, String) = (try self.origin(), self.arguments[1])
+        let source: String = origin.text
         let written = try self.request()
         let agent = ExplainingAgent(client: try self.api.client())
-        var chain = try await agent.chain(of: destination)
+        // With a peer, the chain only tells the name of this datacenter.
+        var chain = try await agent.chain(of: self.peer == nil ? destination : source)
         let home = chain.Datacenter
-        let caller = try await agent.caller(source, of: destination, in: home)
+        var caller: ExplainingAgent.Caller = .init(name: source)
+        if origin.peer == nil { caller = try await agent.caller(source, of: destination, at: self.peer, in: home) }
         if let other = caller.datacenter { chain = try await agent.chain(of: destination, in: other) }
+        if let peer = caller.peer { chain.`Protocol` = try await agent.protocolText(of: destination, at: peer) }
         let isHTTP = ServiceProtocol(rawValue: chain.Protocol)?.isHTTP ?? false
         let request = written ?? (isHTTP ? RequestFacts(method: "GET", path: "/") : nil)
-        let walk = ChainWalk(chain, request)
+        let walk: ChainWalk =
+            origin.peer == nil && caller.peer == nil
+            ? ChainWalk(chain, request) : ChainWalk(straightTo: .init(service: destination, peer: caller.peer), request)
         var branches: [ConnectionReport.Branch] = []
         for branch in walk.branches {
             var explained = try await agent.explain(branch, from: source, in: home)
+            if let peer = origin.peer {
+                try await agent.addObstacles(to: &explained, from: peer, to: destination)
+            } else {
+                try await agent.addGatewayDoubts(to: &explained, branch, from: caller, to: destination)
+            }
             if branch.request?.path != request?.path { explained.Path = branch.request?.path }
             branches.append(explained)
         }
@@ -72,6 +85,16 @@ struct ConnectExplain: AsyncParsableCommand {
             Request: request.map { .init(Method: $0.method, Path: $0.path) },
             Route: walk.route.map { .init(Place: $0.place, Count: $0.count, Match: $0.match.text) }, Ways: branches,
             Notes: notes, Doubts: doubts.isEmpty ? nil : doubts, Works: !fails && doubts.isEmpty)
+    }
+
+    private func origin() throws -> IntentionSource {
+        var origin: IntentionSource = .init(self.arguments[0])
+        let peers: [String] = [origin.peer, self.sourcePeer, self.peer].compactMap { $0 }
+        guard peers.count <= 1, !peers.contains("") else {
+            throw CommandFailure("Error: name one peer, with either -peer or -source-peer")
+        }
+        if let peer = self.sourcePeer { origin.peer = peer }
+        return origin
     }
 
     private static func notes(on branches: [ConnectionReport.Branch]) -> [String] {
@@ -98,21 +121,32 @@ struct ConnectExplain: AsyncParsableCommand {
     }
 }
 
+extension RequestFacts {
+    /// Each as `name:value`.
+    var headerLines: [String] {
+        var lines: [String] = []
+        for (name, values) in self.headers.sorted(by: { $0.key < $1.key }) {
+            lines += values.map { "\(name == ":authority" ? "host" : name):\($0)" }
+        }
+        return lines
+    }
+}
+
 extension InstanceRow {
     fileprivate var isGateway: Bool { self.Service.Kind == "terminating-gateway" }
 
-    fileprivate var instance: ConnectionReport.Instance {
+    var instance: ConnectionReport.Instance {
         .init(Node: self.node, Address: "\(ProxyDefinition.Address.port(host: self.host, self.Service.Port ?? 0))")
     }
 }
 
 /// Asks the agent for everything that the report needs.
-private struct ExplainingAgent {
+struct ExplainingAgent {
     let client: APIClient
     /// The other datacenter whose instances it reads. Nil for its own.
     var remote: String?
 
-    private typealias Row = InstanceRow<ProxyBlock>
+    typealias Row = InstanceRow<ProxyBlock>
 
     /// - Parameter datacenter: the datacenter of an upstream. Nil for the agent's own.
     func chain(of service: String, in datacenter: String? = nil) async throws -> AgentChain {
@@ -128,9 +162,17 @@ private struct ExplainingAgent {
     {
         var found = ConnectionReport.Branch(Share: branch.share, Targets: [], Reason: "")
         for target in branch.targets {
+            if let peer = target.Peer {
+                let far: ConnectionReport.Target = try await self.explain(
+                    target.Service, at: peer, from: source, branch.request)
+                found.Targets.append(far)
+                if far.Instances.isEmpty { continue }
+                break
+            }
             let explained = try await self.explain(target, in: datacenter)
             found.Targets.append(explained)
-            if explained.Instances.isEmpty { continue }
+            // For a call from a peer, the report names everything that is missing.
+            if explained.Instances.isEmpty, IntentionSource(source).peer == nil { continue }
             let verdict = try await self.verdict(from: source, to: target.Service, branch.request)
             found.Allowed = verdict.Allowed
             found.Reason = verdict.Reason ?? ""
@@ -142,15 +184,16 @@ private struct ExplainingAgent {
     private func explain(_ target: AgentChain.Target, in datacenter: String) async throws -> ConnectionReport.Target {
         let filter = target.Subset?.Filter ?? ""
         var found = ConnectionReport.Target(
-            Service: target.Service, Subset: target.ServiceSubset ?? "", Datacenter: target.Datacenter, Filter: filter,
+            Service: target.Service, Subset: target.ServiceSubset ?? "", Datacenter: target.Datacenter ?? datacenter,
+            Filter: filter,
             Instances: [], Problem: "")
-        let place: String = target.Datacenter.asciiLowercased
+        let place: String = found.Datacenter.asciiLowercased
         guard place == datacenter.asciiLowercased else {
             do {
                 found = try await Self(client: self.client, remote: place).explain(target, in: place)
             } catch let error as APIClientError {
                 guard let refusal = error.refusal, refusal.status == 500 else { throw error }
-                found.Problem = "datacenter \(target.Datacenter) can't be reached: \(refusal.text)"
+                found.Problem = "datacenter \(found.Datacenter) can't be reached: \(refusal.text)"
             }
             found.Remote = true
             return found
@@ -269,7 +312,7 @@ private struct ExplainingAgent {
     }
 
     /// - Parameter list: `connect` for the endpoints in the mesh, or `service` for the service's own instances.
-    private func rows(of service: String, _ filter: String, in list: String = "connect") async throws -> [Row] {
+    func rows(of service: String, _ filter: String, in list: String = "connect") async throws -> [Row] {
         var query: [(String, String?)] = filter.isEmpty ? [] : [("filter", filter)]
         // Proxies use the last rows, too.
         if let remote { query += [("dc", remote), ("stale", "")] }
@@ -286,9 +329,7 @@ private struct ExplainingAgent {
         var query: [(String, String?)] = [("source", source), ("destination", destination), ("explain", nil)]
         if let request {
             query += [("method", request.method), ("path", request.path)]
-            for (name, values) in request.headers.sorted(by: { $0.key < $1.key }) {
-                query += values.map { ("header", "\(name == ":authority" ? "host" : name):\($0)") }
-            }
+            for line in request.headerLines { query.append(("header", line)) }
         }
         return try await self.client.demand(
             .GET, "/v1/connect/intentions/check", query: query, failing: "Error checking the intentions"
@@ -305,12 +346,14 @@ extension ExplainingAgent {
         var isTransparent = false
         /// The other datacenter that all of their upstreams to the destination name.
         var datacenter: String?
+        /// The peer that was asked for, or that all of these upstreams name.
+        var peer: String?
         var notes: [String] = []
         var doubts: [String] = []
     }
 
-    func caller(_ source: String, of destination: String, in home: String) async throws -> Caller {
-        var caller = Caller(name: source)
+    func caller(_ source: String, of destination: String, at peer: String?, in home: String) async throws -> Caller {
+        var caller = Caller(name: source, peer: peer)
         let rows = try await self.rows(of: source, "")
         if rows.isEmpty {
             let isGateway = try await self.rows(of: source, "", in: "service")
@@ -325,10 +368,23 @@ extension ExplainingAgent {
         let sidecars = rows.filter { $0.Service.Kind == "connect-proxy" }.compactMap(\.Service.Proxy)
         let shared = try await self.sharedMode(of: source)
         caller.isTransparent = sidecars.contains { ($0.mode.isEmpty ? shared : $0.mode) == "transparent" }
-        let upstreams = sidecars.flatMap(\.upstreams)
+        let named: [ProxyBlock.Upstream] = sidecars.flatMap(\.upstreams)
             .filter { $0.destinationName.asciiLowercased == destination.asciiLowercased }
         let needsUpstream = !caller.isTransparent && sidecars.count == rows.count
-        if upstreams.isEmpty, needsUpstream {
+        let peers: Set<String> = Set(named.map(\.destinationPeer))
+        if peer == nil, needsUpstream, peers.count == 1, !peers.contains("") { caller.peer = peers.first }
+        if let wanted = caller.peer {
+            if !peers.contains(wanted) {
+                caller.notes = [
+                    "no sidecar of \(source) has the upstream \(destination) with the DestinationPeer \(wanted)"
+                ]
+            }
+            return caller
+        }
+        let upstreams: [ProxyBlock.Upstream] = named.filter { $0.destinationPeer.isEmpty }
+        if let other = peers.subtracting([""]).min() {
+            caller.notes = ["an upstream \(destination) of \(source) leads to a peer: check it with -peer \(other)"]
+        } else if upstreams.isEmpty, needsUpstream {
             caller.notes = ["no sidecar of \(source) has the upstream \(destination)"]
         }
         let others = upstreams.map(\.datacenter)

@@ -67,6 +67,7 @@ struct ConnectStatus: AsyncParsableCommand {
     private static func upstream(_ cluster: String) -> String {
         let name = cluster.split(separator: "~").last ?? ""
         let labels = name.split(separator: ".")
+        if labels.count == 6, labels[3] == "external" { return "\(labels[0]) (peer \(labels[2]))" }
         // Without a subset, there are six labels.
         guard labels.count > 6 else { return String(labels.first ?? "") }
         return "\(labels[1]) (subset \(labels[0]))"

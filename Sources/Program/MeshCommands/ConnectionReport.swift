@@ -42,6 +42,8 @@ public struct ConnectionReport: Codable, Sendable {
         public var Doubts: [String]?
         /// True if `Datacenter` is not the agent's own. Otherwise nil.
         public var Remote: Bool?
+        /// For the service of a peer. `Datacenter` is then "", and `Instances` are the peer's mesh gateways.
+        public var Peer: String?
     }
 
     public struct Branch: Codable, Sendable {
@@ -51,11 +53,17 @@ public struct ConnectionReport: Codable, Sendable {
         public var Path: String?
         /// The targets that were looked at: up to the first with an instance.
         public var Targets: [Target]
-        /// Nil if no target has an instance.
+        /// Nil if no target has an instance, or if a peer decides.
         public var Allowed: Bool?
         public var Reason: String
+        /// What else stops a call from a peer. Nil if nothing does.
+        public var Obstacles: [String]?
 
-        public var works: Bool { self.Allowed == true }
+        /// False if the call is known to fail.
+        public var works: Bool {
+            guard self.Obstacles == nil, let target = self.Targets.last, !target.Instances.isEmpty else { return false }
+            return self.Allowed ?? (target.Peer != nil)
+        }
     }
 
     public var Source: String
@@ -115,6 +123,7 @@ extension ConnectionReport.Branch {
             }
         }
         if let path = self.Path { lines.append("  The service gets the path \(path)") }
+        for obstacle in self.Obstacles ?? [] { lines.append("  Stopped: \(obstacle)") }
         if let isAllowed = self.Allowed {
             lines.append("  \(isAllowed ? "Allowed" : "Denied")" + (self.Reason.isEmpty ? "" : ": \(self.Reason)"))
         }
@@ -126,6 +135,7 @@ extension ConnectionReport.Target {
     fileprivate var name: String {
         var text = self.Service
         if self.Remote == true { text += " in \(self.Datacenter)" }
+        if let peer = self.Peer { text += " at the peer \(peer)" }
         if !self.Subset.isEmpty { text += ", subset \(self.Subset)" }
         if !self.Filter.isEmpty { text += " (\(self.Filter))" }
         return text
@@ -135,7 +145,8 @@ extension ConnectionReport.Target {
         if self.Instances.isEmpty { return self.Problem }
         let shown = self.Instances.prefix(3).map { $0.Node.isEmpty ? $0.Address : "\($0.Address) on \($0.Node)" }
             .joined(separator: ", ")
-        let count = self.Instances.count == 1 ? "1 instance" : "\(self.Instances.count) instances"
+        let noun: String = self.Peer == nil ? "instance" : "mesh gateway"
+        let count = self.Instances.count == 1 ? "1 \(noun)" : "\(self.Instances.count) \(noun)s"
         return "\(count), \(shown)" + (self.Instances.count > 3 ? " …" : "")
     }
 }

@@ -4,6 +4,7 @@ import ArgumentParser
 import Files
 import FoundationEssentials
 import JSON
+import MeshPolicy
 import Terminal
 import Units
 
@@ -23,11 +24,15 @@ extension IntentionRow {
         return count == 1 ? "1 permission" : "\(count) permissions"
     }
 
-    public var text: String { "\(self.SourceName) => \(self.DestinationName) (\(self.rule))" }
+    var source: String {
+        IntentionSource(name: self.SourceName, peer: self.SourcePeer == "" ? nil : self.SourcePeer).text
+    }
+
+    public var text: String { "\(self.source) => \(self.DestinationName) (\(self.rule))" }
 
     /// The output of `intention get`.
     public var details: String {
-        var rows = [["Source:", self.SourceName], ["Destination:", self.DestinationName], ["Action:", self.rule]]
+        var rows = [["Source:", self.source], ["Destination:", self.DestinationName], ["Action:", self.rule]]
         for (name, text) in [("ID:", self.ID), ("Description:", self.Description)] {
             if let text, !text.isEmpty { rows.append([name, text]) }
         }
@@ -95,7 +100,10 @@ struct IntentionCreate: AsyncParsableCommand {
     var file = false
     @Option(name: .customLong("meta"), help: "Metadata as key=value; repeatable.") var meta: [String] = []
     @Flag(name: .customLong("replace"), help: "Replace an existing intention.") var replace = false
-    @Argument(help: .init("Source and destination: services' names, or *.", valueName: "source and destination"))
+    @Argument(
+        help: .init(
+            "Source and destination: services' names, or *. A peer's source is peer:NAME/SERVICE.",
+            valueName: "source and destination"))
     var arguments: [String] = []
 
     func run() async throws {
@@ -105,10 +113,17 @@ struct IntentionCreate: AsyncParsableCommand {
         for body in bodies {
             let intention: IntentionRow = try self.intention(in: body)
             let failing = "Error creating intention \"\(intention.text)\""
-            let pair = IntentionPath.query([intention.SourceName, intention.DestinationName])
-            if self.replace {
+            let pair = IntentionPath.query([intention.source, intention.DestinationName])
+            // An intention with a peer has no id, so it can't be posted.
+            let hasPeer: Bool = IntentionSource(intention.source).peer != nil
+            if self.replace || hasPeer {
                 let existing = try await client.send(.GET, IntentionPath.exact, query: pair)
+                if hasPeer, existing.status != 404 { try existing.demandSuccess(failing: failing) }
                 if existing.status == 200 {
+                    guard self.replace else {
+                        throw CommandFailure(
+                            "\(failing): duplicate intention found\nAdd -replace to replace this intention.")
+                    }
                     _ = try await client.demand(
                         .PUT, IntentionPath.exact, query: pair, body: Array(body), failing: failing)
                     if intention.Action == "deny", (try? existing.decoded(IntentionRow.self))?.Action != "deny" {
@@ -119,7 +134,9 @@ struct IntentionCreate: AsyncParsableCommand {
                 }
             }
             do {
-                _ = try await client.demand(.POST, IntentionPath.all, body: Array(body), failing: failing)
+                _ = try await client.demand(
+                    hasPeer ? .PUT : .POST, hasPeer ? IntentionPath.exact : IntentionPath.all,
+                    query: hasPeer ? pair : [], body: Array(body), failing: failing)
             } catch let failure as APIClientError where failure.refusal?.cause == .duplicateIntention {
                 throw CommandFailure("\(failure)\nAdd -replace to replace this intention.")
             }
@@ -220,7 +237,7 @@ struct IntentionList: AsyncParsableCommand {
             failing: "Failed to retrieve the intentions list")
         if self.api.format == .json { return Output.line(answer.text) }
         let rows = try answer.decoded([IntentionRow].self).map { row in
-            [row.ID ?? "", row.SourceName, row.rule, row.DestinationName, row.Precedence.map { "\($0)" } ?? ""]
+            [row.ID ?? "", row.source, row.rule, row.DestinationName, row.Precedence.map { "\($0)" } ?? ""]
         }
         if rows.isEmpty { return Output.error("There are no intentions.") }
         Output.print(table: [["ID", "Source", "Action", "Destination", "Precedence"]] + rows)

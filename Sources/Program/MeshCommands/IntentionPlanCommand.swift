@@ -86,6 +86,9 @@ struct IntentionPlan: AsyncParsableCommand {
                     "Error: the file must have the Kind service-intentions, not \(entry.kind.rawValue)")
             }
         case 2:
+            guard IntentionSource(self.arguments[0]).peer == nil else {
+                throw CommandFailure("Error: calls from peers are not counted. Use `serai intention check`")
+            }
             let intention = Intention(
                 source: self.arguments[0], destination: self.arguments[1],
                 rule: .action(self.deny ? .deny : .allow))

@@ -10,7 +10,7 @@ public enum Arguments {
         "child-exit-code", "confirm", "connect", "consul-is-lost", "deny", "destination", "detailed", "disable",
         "dry-run", "enable", "enable-config-gen-logging", "expanded",
         "explain", "expose-servers", "follow", "force", "force-without-cross-signing", "help",
-        "ignore-envoy-compatibility", "keys", "leave-out",
+        "ignore-envoy-compatibility", "keep-tokens", "keys", "leave-out",
         "kvdetails", "list", "list-primary", "local", "local-only", "log-json", "merge-node-identities",
         "merge-policies", "merge-roles", "merge-service-identities", "mesh-gateway", "no-central-config", "no-color",
         "new-cluster", "no-merge",

@@ -7,7 +7,6 @@ public enum NotOffered {
     public static let reasons: [String: String] = [
         "troubleshoot":
             "use connect status: it shows which configuration each proxy has accepted, and upstreams without healthy instances",
-        "peering": "there is no cluster peering yet",
         "tls": "servers and agents create their certificates themselves, see cluster init and cluster token",
         "license": enterprise, "namespace": enterprise, "partition": enterprise,
         "resource": "Consul has removed version 2 of its catalog",

@@ -44,6 +44,7 @@ public struct PreparedQuery: Sendable, Equatable, Codable {
     public struct Service: Sendable, Equatable, Codable {
         public var name = ""
         public var samenessGroup = ""
+        /// The peer whose instances take the place of this datacenter's; "" for none.
         public var peer = ""
         public var failover = Failover()
         /// True also excludes instances with a warning.
@@ -60,6 +61,9 @@ public struct PreparedQuery: Sendable, Equatable, Codable {
         public var connect = false
 
         public init() {}
+
+        /// Where the search begins. Nil for this datacenter.
+        public var place: String? { self.peer.isEmpty ? nil : Place.of(peer: self.peer.lowercased()) }
     }
 
     /// Where to search when there is no healthy instance in this datacenter.
@@ -71,10 +75,18 @@ public struct PreparedQuery: Sendable, Equatable, Codable {
         /// The datacenters to try, each once.
         /// - Parameter linked: the nearest first.
         public func order(among linked: [String]) -> [String] {
-            let named: [String] =
-                (self.datacenters ?? []) + (self.targets ?? []).filter(\.peer.isEmpty).map(\.datacenter)
-            var left: Set<String> = Set(linked)
-            return (Array(linked.prefix(max(0, self.nearest))) + named).filter { left.remove($0) != nil }
+            self.places(among: linked).filter { Place.peer(of: $0) == nil }
+        }
+
+        /// Like `order`, with the places of all named peers.
+        public func places(among linked: [String]) -> [String] {
+            var places: [String] = Array(linked.prefix(max(0, self.nearest)))
+            places += (self.datacenters ?? []).filter { linked.contains($0) }
+            for target in self.targets ?? [] where !target.peer.isEmpty || linked.contains(target.datacenter) {
+                places.append(target.peer.isEmpty ? target.datacenter : Place.of(peer: target.peer.lowercased()))
+            }
+            var seen: Set<String> = []
+            return places.filter { seen.insert($0).inserted }
         }
 
         public struct Target: Sendable, Equatable, Codable {

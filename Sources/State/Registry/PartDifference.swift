@@ -227,14 +227,14 @@ public struct PartialRegistry: Sendable {
 }
 
 extension Registry {
-    fileprivate mutating func unloadNode(_ key: ByteKey) -> Node? {
+    mutating func unloadNode(_ key: ByteKey) -> Node? {
         let node = self.nodes.remove(key)
         if let node, !node.id.isEmpty { self.nodesByID.remove(foldedKey(node.id)) }
         self.nodesByAddress.move(key, fromAddress: node?.address, to: nil)
         return node
     }
 
-    fileprivate mutating func unloadService(_ key: ByteKey) -> ServiceInstance? {
+    mutating func unloadService(_ key: ByteKey) -> ServiceInstance? {
         let service = self.services.remove(key)
         if let service {
             self.servicesByName.removeExisting(key, from: foldedKey(service.name))

@@ -9,6 +9,8 @@ extension Registry {
     public static let presentLinks: String = "present"
     /// The document of a restored backup. It grants nothing.
     public static let restoredLinks: String = "restored"
+    /// Each peering has a document, which the module `Peering` writes. Without an alias it grants nothing.
+    public static let peeringKind: String = "peering"
 
     public var hasLinksDocument: Bool { self.documents.contains(documentKey(Self.linksKind, Self.presentLinks)) }
 
@@ -20,5 +22,10 @@ extension Registry {
             restored.loadDocument(former)
         }
         if let present = self.documents.get(key) { restored.loadDocument(present) }
+        for var former in restored.documents(Self.peeringKind).value {
+            former.alias = ""
+            restored.loadDocument(former)
+        }
+        for present in self.documents(Self.peeringKind).value { restored.loadDocument(present) }
     }
 }

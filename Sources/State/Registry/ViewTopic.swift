@@ -23,7 +23,7 @@ public enum ViewTopic: Sendable, Hashable {
     case meshService(ByteKey)
     /// The mesh gateways of any name, with their nodes and checks.
     case meshGateways
-    /// A topic of another datacenter's catalog. Its indexes are those of that datacenter's log.
+    /// A topic of the catalog at another `Place`, with that place's indexes.
     indirect case far(ViewTopic, datacenter: String)
 
     static let gatewayKind: String = "terminating-gateway"

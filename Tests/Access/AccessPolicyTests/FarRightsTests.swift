@@ -4,6 +4,24 @@ import Testing
 import Units
 
 @Suite struct FarRightsTests {
+    @Test func aCallerSeesAllRowsOfAPeerOrNone() {
+        let (all, web): (AccessRules.Match, AccessRules.Match) = (.beginning(ByteKey("")), .exactly(ByteKey("web")))
+        let nodes = AccessRules.Rule(.node, all, .read)
+        let services = AccessRules.Rule(.service, all, .read)
+        let cases: [([AccessRules.Rule], Bool)] = [
+            ([nodes, services], true), ([AccessRules.Rule(.service, web, .write)], true), ([services], false),
+            ([nodes, AccessRules.Rule(.service, web, .read)], false), ([], false),
+        ]
+        for (rules, sees) in cases {
+            let part = AccessRights.Part(AccessSource(name: "p"), AccessRules(rules))
+            let home = Caller(
+                .token, rights: AccessRights([part], defaultPolicy: .deny), farRights: ["": Caller.everybody.rights])
+            let caller: Caller = home.at(Place.of(peer: "east"))
+            #expect(caller.seesCatalog == sees)
+            #expect(caller.permits(.read(.service, "web")) == sees)
+        }
+    }
+
     @Test func anAgentKnowsTheRightsInEachDatacenter() throws {
         let registry = Registry()
         var token: AccessToken = registry.anonymousAccessToken

@@ -20,7 +20,7 @@ import Transport
 import Units
 
 private struct OnlyCallers: ServerServices {
-    var links: (datacenters: any DatacenterAPI, door: any LinkHandler)? { nil }
+    var links: (datacenters: any DatacenterAPI, peerings: any PeeringAPI, door: any LinkHandler)? { nil }
     let callers: any CallerDirectory
     let audit: AuditTrail? = nil
 

@@ -179,7 +179,7 @@ import Units
         world.access.fixture.server.rateLimiter.reload(rates)
         let exempt = [
             "/v1/agent/", "/v1/operator/", "/v1/status/", "/v1/internal/", "/v1/snapshot", "/v1/session/renew/", "/ui/",
-            "/datacenters", "/v1/connect/ca/", "DELETE /v1/acl/",
+            "/datacenters", "/v1/connect/ca/", "DELETE /v1/acl/", "DELETE /v1/peering/",
         ]
         for row in Self.rows where row.route != "GET /" {
             let isRefused = await world.ask(row, as: world.management).body.hasPrefix("rate limit exceeded")

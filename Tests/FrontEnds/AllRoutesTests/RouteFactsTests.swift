@@ -32,6 +32,7 @@ struct RouteFactsTests {
     @Test(arguments: [
         ("GET", "/v1/query", ForwardRetry.always), ("HEAD", "/v1/kv/a", .always), ("PUT", "/v1/kv/a", .numbered),
         ("PUT", "/v1/%6Bv/a", .numbered), ("PUT", "/v1/coordinate/update", .numbered), ("PUT", "/v1/config", .never),
+        ("POST", "/v1/peering/token", .never),
     ])
     func theRouteTellsAnAgentWhetherToSendARequestAgain(_ method: String, _ target: String, _ retry: ForwardRetry) async
     {

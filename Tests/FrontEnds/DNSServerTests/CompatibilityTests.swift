@@ -44,6 +44,7 @@ import Testing
         try catalog.query("nearest") { _ in }
         let address = VirtualAddress(for: "web", attempt: 0).document(of: "web")
         try catalog.document(VirtualAddress.kind, "web", String(decoding: address.body, as: UTF8.self))
+        catalog.peer = TestPeer(catalog)
         for line in try CompatibilityList.read(.name) {
             for name in try Self.names(of: line.name) {
                 let answer = try await catalog.ask(

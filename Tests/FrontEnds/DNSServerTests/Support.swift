@@ -16,6 +16,8 @@ import Units
 /// A catalog for the questions. It is filled with the same commands as the real one.
 struct TestCatalog {
     private(set) var registry = Registry()
+    /// The peer with the name `other`.
+    var peer: TestPeer?
 
     mutating func apply(_ change: (inout LogRegister) -> Void) throws {
         var command = LogCommand()
@@ -108,9 +110,10 @@ struct TestCatalog {
                 settings: settings, listener: DNSListenerSettings(), cluster: cluster, logger: quietLogger(),
                 seed: { seed }, wallTime: { 1_700_000_000 })
         }
-        let server = face(TestCluster(registry: self.registry))
+        let server = face(TestCluster(registry: self.registry, peer: self.peer))
         let bytes = await server.answer(packet: packet, overTCP: overTCP, client: client, from: agent)
-        let link = TestCluster(registry: self.registry, isServer: false, nodeName: agent) { packet, overTCP, client in
+        let link = TestCluster(registry: self.registry, isServer: false, nodeName: agent, peer: self.peer) {
+            packet, overTCP, client in
             await server.answer(packet: packet, overTCP: overTCP, client: client, from: agent)
         }
         let answer = try DNSMessage(decoding: bytes)
@@ -159,6 +162,7 @@ final class TestCluster: FakeServer, FakeForwarder {
     let identity: LocalIdentity
     private let registry: Registry
     private let error: ClusterError?
+    private let peer: TestPeer?
     private let beyond: Beyond?
     private let forwardedPackets = Mutex<[[UInt8]]>([])
     /// The client's address in the last forwarded packet.
@@ -174,10 +178,11 @@ final class TestCluster: FakeServer, FakeForwarder {
     ///   returns the packet itself, marked as an answer.
     init(
         registry: Registry = Registry(), isServer: Bool = true, nodeName: String = "n1", error: ClusterError? = nil,
-        beyond: Beyond? = nil
+        peer: TestPeer? = nil, beyond: Beyond? = nil
     ) {
         self.registry = registry
         self.error = error
+        self.peer = peer
         self.beyond = beyond
         self.identity = LocalIdentity(
             nodeName: nodeName, nodeUUID: "", datacenter: "dc1", role: isServer ? .server : .agent,
@@ -199,6 +204,12 @@ final class TestCluster: FakeServer, FakeForwarder {
     private var isServer: Bool { self.identity.role == .server }
     var answerer: ClusterAnswerer { self.isServer ? .here(self) : .elsewhere(self) }
     var currentView: ReadView? { nil }
+    var peerNames: [String] { self.peer == nil ? [] : ["other"] }
+
+    func catalog(of datacenter: String) throws(ClusterError) -> any FarCatalog {
+        guard let peer = self.peer, Place.peer(of: datacenter) == "other" else { throw .noPath }
+        return peer
+    }
 
     func view(_ consistency: Consistency, timeout: Nanoseconds) async throws(ClusterError) -> ReadView {
         if let error = self.error { throw error }
@@ -206,6 +217,9 @@ final class TestCluster: FakeServer, FakeForwarder {
     }
 
     func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
+        if let place = topic.datacenter {
+            return try await self.catalog(of: place).views.view(of: topic.local, timeout: timeout)
+        }
         if self.isServer { return TopicView(view: try await self.view(.stale, timeout: timeout), wasThere: true) }
         var rows = PartialRegistry()
         guard self.beyond != nil, let bytes = self.registry.part(topic).difference(from: nil, bytesMax: 1 << 24),
@@ -239,6 +253,27 @@ final class TestCluster: FakeServer, FakeForwarder {
     {
         throw .notAServer
     }
+}
+
+/// Imported rows. Nil while none have arrived.
+final class TestPeer: FarCatalog, FollowedViews {
+    private let rows: ReadView?
+
+    init(_ catalog: TestCatalog?) { self.rows = catalog?.view }
+
+    var views: any FollowedViews { self }
+
+    func confirmedView(of topic: ViewTopic) async throws(ClusterError) -> ReadView {
+        guard let rows = self.rows else { throw .unreachablePeer }
+        return rows
+    }
+    func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
+        TopicView(view: try await self.confirmedView(of: topic), wasThere: true)
+    }
+    func readyView(of topic: ViewTopic) -> TopicView? { nil }
+    func hasSpareRoom(for topic: ViewTopic) -> Bool { true }
+    func waitForChange(of topic: ViewTopic, after index: LogIndex, timeout: Nanoseconds) async throws(ClusterError) {}
+    func answer(_ question: PeerDNSRequest, token: String) async throws(ClusterError) -> [UInt8] { throw .noPath }
 }
 
 func quietLogger() -> Logger {

@@ -49,6 +49,27 @@ import Units
         #expect(fast.counts[.cachedAnswer] > 0)
     }
 
+    @Test func cachedBodiesKeepPeersAndTheirReadersApart() async throws {
+        let (fast, usual) = (await TwinFixture(isFast: true), await TwinFixture(isFast: false))
+        let queries: [String] = ["stale", "peer=east", "stale&peer=east", "peer=west", "peer=", "cached&peer=east"]
+        for port in [7001, 7002] {
+            let far = await TwinFixture(isFast: false)
+            await far.register("web", on: 1, port: port, status: "passing")
+            for twin in [fast, usual] { twin.fixture.cluster.setImports(.success(far.fixture.cluster.committed)) }
+            for token in [4, 3, 2, 4].map({ TwinFixture.id($0) }) {
+                for query in queries {
+                    let text: String = self.request("GET /v1/health/service/web?" + query, as: token)
+                    let answer: String = try await self.ask(fast, text)
+                    let expected: String = try await self.ask(usual, text)
+                    let isShown: Bool = query.hasSuffix("east") && token == TwinFixture.id(4)
+                    #expect(answer == expected)
+                    #expect(answer.contains("\"Port\":\(port)") == isShown, "\(query)")
+                }
+            }
+        }
+        #expect(fast.counts[.cachedAnswer] > 0)
+    }
+
     @Test(arguments: [1, 2] as [UInt64]) func randomRequestsHaveTheSameAnswersAndEffects(_ seed: UInt64) async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("twins-" + UUID().uuidString).path
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)

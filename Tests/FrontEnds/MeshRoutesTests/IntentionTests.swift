@@ -1,6 +1,7 @@
 import APIFixtures
 import HTTPAPI
 import MeshPolicy
+import Protocol
 import TestSupport
 import Testing
 
@@ -52,6 +53,32 @@ import Testing
         _ = await self.fixture.delete("\(Self.all)/exact?source=cron&destination=api")
         #expect(await self.fixture.get("/v1/config/service-intentions").short == "200 []")
         #expect(await self.fixture.delete(web).short == "200 true")
+    }
+
+    @Test func noRouteTakesTheSourceOfAPeerForTheLocalOne() async {
+        let far: String = "\(Self.all)/exact?source=peer:west/web&destination=api"
+        let local: String = "\(Self.all)/exact?source=web&destination=api"
+        let body: String = #"{"SourceName":"web","SourcePeer":"west","DestinationName":"api","Action":"allow"}"#
+        var level: LogCommand = .init()
+        level.setFeatureLevel.level = ConfigEntry.extensionsLevel
+        self.fixture.cluster.apply(level)
+        #expect(await self.fixture.put(far, body).short == "200 true")
+        #expect(await self.fixture.put(local, body).status == 400)
+        #expect(await self.fixture.ask("POST", Self.all, body).status == 500)
+        #expect(await self.fixture.get(local).status == 404)
+        let id: String = await self.create("web", "api", "deny")
+        #expect(await self.fixture.delete("\(Self.all)/\(id)").short == "200 true")
+        #expect(await self.fixture.delete(local).short == "200 true")
+        for (source, isAllowed) in [("peer:west/web", true), ("peer:east/web", false), ("web", false)] {
+            #expect(await self.isAllowed(source, "api") == #"200 {"Allowed":\#(isAllowed)}"#)
+            let matched: String = await self.fixture.get("\(Self.all)/match?by=source&name=\(source)").body
+            #expect(matched.contains("SourceName") == isAllowed)
+        }
+        for path in [far, Self.all, "\(Self.all)/match?by=destination&name=api"] {
+            #expect(await self.fixture.get(path).body.contains(#""SourcePeer":"west""#))
+        }
+        #expect(await self.fixture.delete(far).short == "200 true")
+        #expect(await self.fixture.get(Self.all).short == "200 []")
     }
 
     @Test func permissionsNeedAServiceOfHTTPAndAreShownAsTheyWereGiven() async {
@@ -152,7 +179,8 @@ import Testing
             ("/check?source=a&destination=b&source-type=x", #"500 unsupported SourceType: "x""#),
             ("/check?source=a&destination=b&path=x", #"400 Invalid path "x": it must begin with /"#),
             ("/check?source=a&destination=b&header=x", #"400 Invalid header "x": it must be name:value"#),
-            ("/exact?source=team/a&destination=b", nil), ("/exact?source=peer:p/a&destination=b", nil),
+            ("/exact?source=team/a&destination=b", nil), ("/exact?source=a&destination=peer:p/b", nil),
+            ("/check?source=peer:*/a&destination=b", nil), ("/match?by=source&name=peer:p", nil),
             ("/foo", "400 failed intention lookup: index error: UUID must be 36 characters"),
         ] as [(String, String?)])
     func questionsThatLackSomethingAreRefused(_ target: String, _ answer: String?) async {

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Writes the first inputs of each fuzzer into FOLDER/{rpc,http,definitions,dns,hcl,filter,consul}: small, valid, and of every kind, so that the fuzzer
 starts behind the first checks. usage: seeds.py FOLDER"""
-import pathlib, struct, sys
+import hashlib, pathlib, struct, sys
 
 folder = pathlib.Path(sys.argv[1])
 
@@ -141,3 +141,10 @@ write("consul", [b"\3\x81\xa9LastIndex\x09" + records for records in [
     b"\2\x83\xa3Key\xa1k\xa5Value\xc0\xa5Flags\xcf" + bytes(8), b"\x16" + entry, b"\x20\x81\xa2IP\xa4\0\0\0\1",
     b"\x11\x81\xaaCreateTime\xaf\1\0\0\0\x0e\xdd" + bytes(7) + b"\xff\xff", b"\x3c\x93\xca\0\0\0\0\xd0\x80\xd5\7\1\2",
 ]])
+
+
+# --- the exports of a peer: a service comes, and goes ---
+exported = (b'{"Name":"a","Protocol":"http","Gateways":[{"Address":"10.0.0.1","Port":1,"Label":"passing"}],"Instances":[{"Node":"n",'
+            b'"ID":"1","Name":"A","At":{"Port":80},"Tags":["v1"],"Meta":{"k":"v"},"Addresses":[{"Label":"wan"}],"Passing":1}]}')
+digest = hashlib.sha256(exported).hexdigest()[:32].lstrip("0").encode()
+write("peering", [b'{"To":"%s"}\n%s\0{"From":"%s","To":"0"}\n{"Name":"a"}' % (digest, exported, digest), b'{"To":"0"}'])

@@ -18,7 +18,7 @@ from collections.abc import Iterator
 import nomads
 import pages
 import pytest
-from harness import Cluster, Connection, Load, Mesh, Node, Workload, eventually, request, stays
+from harness import Cluster, Connection, Load, Mesh, Node, Setting, Workload, eventually, request, stays
 from harness.machines import Machines, ip
 from harness.nomads import prepare_files, task_logs
 from nomads import Host, nomad
@@ -187,7 +187,22 @@ def test_an_intention_opens_nothing_for_others(site: Site) -> None:
     eventually(lambda: site.shell(call), lambda text: text == "web 1 got: api 1", pause=0.5)
 
 
-def test_a_mesh_gateway_leads_to_the_service_of_a_server_name(site: Site) -> None:
+@pytest.fixture
+def linked(site: Site) -> Iterator[None]:
+    """A second datacenter. Without one, a mesh gateway serves only exported services."""
+    ip("address add 10.7.1.1/32 dev switch")
+    setting = Setting(servers=1, agents=0, subnet="10.7.1")
+    with Cluster(site.cluster.folder.parent / "dc2", setting, {"datacenter": "dc2"}) as far:
+        for cluster in (site.cluster, far):
+            cluster.expect(r"\[WARN\].*(datacenter|another cluster|the primary)")
+        token = site.cluster.agent().put("/v1/operator/datacenter/token", {"Name": "dc2"})["Token"]
+        answer = far.agent().ask("/v1/operator/datacenter/join", "PUT", {"Token": token, "Replace": True}, timeout=60)
+        assert answer.ok, answer
+        yield
+    site.cluster.agent().delete("/v1/operator/datacenter/link/dc2")
+
+
+def test_a_mesh_gateway_leads_to_the_service_of_a_server_name(site: Site, linked: None) -> None:
     (row,) = site.passing("border")
     agent = site.cluster.agent()
     domain = agent.get("/v1/agent/connect/ca/roots")["TrustDomain"]

@@ -3,7 +3,7 @@
 """OpenTofu manages a cluster through a client agent, with the provider block and the policy of the guide.
 
 A run of OpenTofu is expensive, so the tests share one state. They build on each other, in the order of this file.
-Config entries are in test_terraform_entries.py.
+Config entries are in test_terraform_entries.py, and peerings in test_terraform_peering.py.
 """
 
 import datetime

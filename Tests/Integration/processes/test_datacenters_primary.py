@@ -155,7 +155,7 @@ def test_an_auth_method_is_not_deleted_while_its_tokens_would_stay(pair, folder)
     accessor = login(agent, "jobs", signer.workload()).json()["AccessorID"]
     second.agrees_with(first)
     second.agent().put("/v1/acl/auth-method", method)
-    second.agent().delete(f"{path}?tokens=keep")
+    second.agent().serai("acl", "auth-method", "delete", "-name", "jobs", "-keep-tokens")
 
     second.agent().serai("datacenter", "promote")
     first.copy_is("held")

@@ -65,3 +65,21 @@ def test_a_suspended_link_a_held_copy_and_a_failing_link_are_found(linked, folde
     said = advice.follow(first, near, doctor.finds(near, "datacenter-unhealthy", "dc2", Summary="can't be reached"))
     assert re.search(r"dc2 +secondary +failing", said) and "Error: dc2: " in said
     eventually(lambda: up(near) == [0])
+
+
+def test_a_silent_peer_is_found_and_misspelt_peers_are_warned_of(folder):
+    first, second = Cluster(folder / "east", OPEN), Cluster(folder / "west", OPEN)
+    near, far = first.servers[0], second.servers[0]
+    host = "127.0.0.31"
+    far.config |= {"bind_addr": host, "client_addr": host, "retry_join": [f"{host}:{far.port('server')}"]}
+    with first, second:
+        first.expect("a peering has a problem")
+        token = near.serai("peering", "generate-token", "-name", "west").stdout.strip()
+        far.serai("peering", "establish", "-name", "east", "-peering-token", token)
+        for words in (["peering", "delete", "-name"], ["services", "export", "-name", "api", "-consumer-peers"]):
+            assert "No peering has the name wset" in near.serai(*words, "wset").stderr
+        eventually(lambda: near.get("/v1/peering/west")["State"] == "ACTIVE")
+        far.kill()
+        said = advice.follow(first, near, doctor.finds(near, "peering-unhealthy"))
+        assert re.search(r"west +FAILING", said) and "the peer does not call" in said
+        assert "no leader" not in near.serai("connect", "explain", "web", "api", "-peer", "west", check=False).stderr

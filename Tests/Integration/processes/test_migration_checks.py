@@ -69,8 +69,8 @@ def test_the_check_refuses_what_cannot_move(folder):
         eventually(lambda: "dc2" in old.get("/v1/catalog/datacenters") and old.get("/v1/catalog/service/postgres"))
         done = check(old, "-format=json")
         obstacles = str(json.loads(done.stdout)["Obstacles"])
-        assert done.returncode == 2 and "Mesh gateways" in done.stdout
-        for text in ("postgres on consul-1", "patroni on consul-1", "envoy on pod", "federated with dc2"):
+        assert done.returncode == 2 and "Mesh gateways" in done.stdout and "federated with dc2" in done.stdout
+        for text in ("postgres on consul-1", "patroni on consul-1", "envoy on pod"):
             assert text in obstacles
         assert "has not begun" in cluster.any_server().serai("migrate", "start", "-consul", old.url, check=False).stderr
 

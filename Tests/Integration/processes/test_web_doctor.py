@@ -21,7 +21,7 @@ def looks(page):
 
 
 def test_without_the_right_the_page_says_so_and_does_not_ask(browser, cluster):
-    browser.expect("403.*/v1/operator/servers$")
+    browser.expect("403.*/v1/(operator/servers|peerings)$")
     page = Interface(browser, cluster.agent(), "now", cluster.token(READER))
     page.shows("needs a token with the permission operator:read", ".doctor")
     assert looks(page) == 0

@@ -51,7 +51,7 @@ def reader(cluster):
 @pytest.fixture(autouse=True)
 def servers_are_hidden(browser):
     """While all is well, Now asks for the servers. Without operator:read it leaves them out."""
-    browser.expect("403.*/v1/operator/servers$")
+    browser.expect("403.*/v1/(operator/servers|peerings)$")
 
 
 def test_now_tells_of_a_failure_what_changed_before_who_is_hit_and_its_end(browser, cluster, set_web):

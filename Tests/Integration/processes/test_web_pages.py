@@ -145,7 +145,7 @@ def test_a_long_folder_comes_in_parts_and_can_be_searched(browser, cluster):
 
 
 def test_the_pages_say_what_the_token_may_not_do(browser, cluster):
-    browser.expect("403.*/v1/operator/servers$")
+    browser.expect("403.*/v1/(operator/servers|peerings)$")
     put(cluster, "config/a", "1")
     put(cluster, "secrets/b", "2")
     page = Interface(browser, cluster.agent(), "kv", cluster.token('key_prefix "config/" { policy = "read" }'))

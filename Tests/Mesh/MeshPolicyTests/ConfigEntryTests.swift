@@ -59,7 +59,7 @@ struct ConfigEntryTests {
                 ]
             ),
             (#"{"Kind":"mesh","Peering":{"PeerThroughMeshGateways":true}}"#, ["Peering.PeerThroughMeshGateways"]),
-            (#"{"Kind":"exported-services","Name":"default"}"#, ["an entry of this kind"]),
+            (#"{"Kind":"exported-services","Services":[{"Name":"web"}]}"#, ["Services[0]"]),
             (#"{"Kind":"service-defaults","Name":"a","Protocol":"http"}"#, []),
         ])
     func settingsWithoutEffectAreNamed(_ written: String, _ named: [String]) throws {
@@ -167,7 +167,7 @@ struct ConfigEntryTests {
                 #""Kind":"service-defaults","Expose":{"Paths":[{"Path":"/h","LocalPathPort":80}]}"#,
                 "Expose.Paths[0].ListenerPort: "
             ),
-            (#""Kind":"service-resolver","Redirect":{"Peer":"b"}"#, "Redirect.Peer: not offered"),
+            (#""Kind":"service-resolver","Redirect":{"Peer":"*"}"#, "Redirect.Peer: cannot use wildcard"),
         ])
     func whatNothingWouldHoldToIsRefusedWithItsPath(_ fields: String, _ beginning: String) {
         let refusal = ConfigEntry.refusal(#"{"Name":"a",\#(fields)}"#)
@@ -181,7 +181,7 @@ struct ConfigEntryTests {
             (#"[{"Name":"a"}]"#, "Sources[0].Action: must be set to 'allow' or 'deny'"),
             (#"[{"Name":"a","Action":"allow"},{"Name":"A","Action":"deny"}]"#, "Sources[1].Name: "),
             (#"[{"Name":"a","Action":"allow","Type":"x"}]"#, "Sources[0].Type: must be set to 'consul'"),
-            (#"[{"Name":"a","Action":"allow","Peer":"x"}]"#, "Sources[0].Peer: not offered"),
+            (#"[{"Name":"a","Action":"allow","Peer":"*"}]"#, "Sources[0].Peer: cannot use wildcard"),
             (
                 #"[{"Name":"a","Action":"allow","Permissions":[{"Action":"allow","HTTP":{"PathExact":"/"}}]}]"#,
                 "Sources[0].Action: must be omitted"

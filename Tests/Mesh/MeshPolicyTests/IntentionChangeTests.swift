@@ -3,6 +3,7 @@ import HCL
 import MeshPolicy
 import Protocol
 import Registry
+import TestSupport
 import Testing
 
 struct IntentionChangeTests {
@@ -27,6 +28,42 @@ struct IntentionChangeTests {
     }
 
     // MARK: - The config entry after a change
+
+    @Test(arguments: 1...10)
+    func onlyTheIntentionsThatNameItsPeerDecideAboutACaller(seed: Int) throws {
+        var random: SeededGenerator = .init(seed: UInt64(seed))
+        var shelf: Shelf = .init()
+        // By peer, source and destination.
+        var model: [[String?]: Intention.Action] = [:]
+        let peers: [String?] = [nil, "east", "west"]
+        for _ in 0..<60 {
+            var one: Intention = self.intention(random.pick(["web", "cron", "*"]), random.pick(["api", "*"]))
+            let action: Intention.Action = random.pick(Intention.Action.allCases)
+            one.rule = .action(action)
+            one.peer = peers[random.below(peers.count)]
+            let isKept: Bool = random.chance(60)
+            _ = try shelf.make(
+                isKept ? .put(one) : .remove(source: one.source, destination: one.destination, peer: one.peer))
+            model[[one.peer, one.source, one.destination]] = isKept ? action : nil
+            #expect(shelf.registry.allIntentions().value.count == model.count)
+            let fallback: Intention.Action = random.pick(Intention.Action.allCases)
+            for peer in peers {
+                let order: [[String?]] = [
+                    [peer, "web", "api"], [peer, "*", "api"], [peer, "web", "*"], [peer, "*", "*"],
+                ]
+                let written: [Intention.Action] = order.compactMap { model[$0] }
+                let wanted: Intention.Action = written.first ?? (peer == nil ? fallback : .deny)
+                let found: Intention.Action = shelf.registry.decision(
+                    from: "web", at: peer, to: "api", request: nil, fallback: fallback
+                ).value
+                #expect(found == wanted)
+                guard peer == nil else { continue }
+                let isCallable: Bool = CallableServices(shelf.registry, fallback: fallback).admits(
+                    from: "web", to: "api")
+                #expect(isCallable == (wanted == .allow))
+            }
+        }
+    }
 
     @Test func theFirstIntentionMakesTheEntryAndTheLastOneTakesItAway() throws {
         var shelf = Shelf()

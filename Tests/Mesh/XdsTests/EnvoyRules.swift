@@ -8,22 +8,24 @@ import Units
 // with our own rules.
 
 extension EnvoyRBAC {
-    func allows(_ uri: String, _ request: RequestFacts?) -> Bool {
+    func allows(_ uri: String, _ request: RequestFacts?) -> Bool { self.allows(certificate: [uri], request) }
+
+    func allows(certificate uris: [String], _ request: RequestFacts?) -> Bool {
         let fits = self.policies.values.contains { policy in
-            policy.principals.contains { $0.fits(uri) } && policy.permissions.contains { $0.fits(request) }
+            policy.principals.contains { $0.fits(uris) } && policy.permissions.contains { $0.fits(request) }
         }
         return self.action == .allow ? fits : !fits
     }
 }
 
 extension EnvoyPrincipal {
-    func fits(_ uri: String) -> Bool {
+    func fits(_ uris: [String]) -> Bool {
         switch self.identifier {
         case .any(let any)?: any
-        case .andIds(let all)?: all.ids.allSatisfy { $0.fits(uri) }
-        case .orIds(let all)?: all.ids.contains { $0.fits(uri) }
-        case .notID(let other)?: !other.fits(uri)
-        case .authenticated(let name)?: name.principalName.fits(uri)
+        case .andIds(let all)?: all.ids.allSatisfy { $0.fits(uris) }
+        case .orIds(let all)?: all.ids.contains { $0.fits(uris) }
+        case .notID(let other)?: !other.fits(uris)
+        case .authenticated(let name)?: uris.contains { name.principalName.fits($0) }
         case nil: false
         }
     }

@@ -179,6 +179,29 @@ import Xds
         #expect(try self.play("in dc2 remove-node n8").contains("g: no problem"))
     }
 
+    @Test func aGatewayHasNoEndpointsUntilItKnowsTheOthers() throws {
+        try self.perform(["instance sidecar api n8 10.1.0.9", "open 1 g", "sync"])
+        #expect(self.endpoints().isEmpty)
+    }
+
+    @Test(arguments: ["127.0.0.7", "0.0.0.0", "::1", "::ffff:10.1.0.9"])
+    func anotherAddressOfTheGatewayIsLeftOut(address: String) throws {
+        try self.play("in dc2 instance mesh-gateway edge n8 \(address)", "open 1 g")
+        #expect(self.endpoints().contains("dc2(10.2.0.9)"))
+    }
+
+    @Test func eachServerNameHasALimitAndMayBeIdle() throws {
+        try self.play("open 1 g")
+        let name: String = try #require(self.resources()[.listener].keys.first)
+        let listener: EnvoyListener = try self.resources().read(.listener, name, as: EnvoyListener.self)
+        #expect(listener.listenerFiltersTimeout.seconds == 5 && listener.filterChains.count == 4)
+        for chain in listener.filterChains.dropLast() {
+            let limit = try EnvoyConnectionLimit(serializedBytes: chain.filters[0].typedConfig.value)
+            let proxy = try EnvoyTcpProxy(serializedBytes: chain.filters[1].typedConfig.value)
+            #expect(limit.maxConnections.value == 10_000 && proxy.hasIdleTimeout && proxy.idleTimeout.seconds == 0)
+        }
+    }
+
     @Test func gatewaysOutlastARestart() throws {
         try self.play(self.caller("local"), "open 1 p", "open 2 g")
         try self.perform(["save", "restart", "open 3 p", "open 4 g", "sync"])

@@ -19,7 +19,9 @@ final class Stage {
     private var core: ProxyCore = Stage.newCore()
     private var registry = Registry()
     /// The catalogs of other datacenters.
-    private var far: [String: Registry] = ["dc2": Registry(), "dc3": Registry()]
+    private var far: [String: Registry] = [
+        "dc2": Registry(), "dc3": Registry(), "east.peer": Registry(), "west.peer": Registry(),
+    ]
     private var local: [String: LogService] = [:]
     private var generation: UInt64 = 0
     private var saved = CachedViews()
@@ -93,6 +95,12 @@ final class Stage {
             command.register.service = Self.row("\(words[0])-1", "sidecar", words[0], [])
             try self.far["dc2", default: Registry()].carryOut(command)
             return true
+        // `peer NAME [bad]` makes a peering, or gives it a new root.
+        case "peer":
+            let root: String = try words.count > 1 ? "no certificate" : MemoryCredentials().certificate
+            let document: Document = bundle(of: words[0], roots: [root]).document
+            (command.documentPut.kind, command.documentPut.name) = (Registry.peeringKind, document.name)
+            (command.documentPut.alias, command.documentPut.body) = (document.alias, Data(document.body))
         case "remove-node": command.deregister.node = words[0]
         case "entry": command = try LogCommand(writing: words.joined(separator: " "))
         case "delete-entry": (command.documentDelete.kind, command.documentDelete.name) = (words[0], words[1])
@@ -209,6 +217,7 @@ final class Stage {
                 self.obey(self.core.update(state, far: topic))
             }
         case "silent", "heard": self.obey(self.core.update(isSilent: event == "silent", of: words[0]))
+        case "peer-view": self.obey(self.core.update(peers: self.registry))
         case "link": self.obey(self.core.link(words))
         case "unlink": self.obey(self.core.unlink(words[0]))
         // Everything that is followed in this datacenter gets an answer.

@@ -15,6 +15,10 @@ func identity(_ service: String, in datacenter: String = "dc1") -> ServiceIdenti
     ServiceIdentity(trustDomain: trustDomain, datacenter: datacenter, service: service)
 }
 
+func bundle(of peer: String, roots: [String] = []) -> PeerBundle {
+    PeerBundle(name: peer, id: "for-\(peer)", peerID: "at-\(peer)", trustDomain: "\(peer).consul", roots: roots)
+}
+
 func rules(_ intentions: Intention..., fallback: Intention.Action = .deny) -> DestinationRules {
     DestinationRules(intentions: intentions, fallback: fallback)
 }

@@ -176,13 +176,20 @@ struct ImportTests {
         ),
     ].map { ("service-defaults", #""EnvoyExtensions":[{"Name":"builtin/\#($0)","Arguments":{\#($1)}}]"#) }
 
-    @Test func aCallerOfAPeerIsLeftOutAlone() throws {
+    @Test func aPeeringIsLeftOutAndItsEntriesComeAlong() throws {
         let entry = """
             {"Kind": "service-intentions", "Name": "db",
              "Sources": [{"Name": "web", "Action": "allow"}, {"Name": "far", "Peer": "other", "Action": "allow"}]}
             """
-        let (registry, leftOut) = try self.restored([(22, entry)])
-        #expect(registry.intentions().value.map(\.source) == ["web"] && leftOut.contains("peer"))
+        let exports: String = """
+            {"Kind": "exported-services", "Name": "default",
+             "Services": [{"Name": "db", "Namespace": "", "Consumers": [{"Peer": "other", "Partition": "", "SamenessGroup": ""}]}]}
+            """
+        let (registry, leftOut) = try self.restored([(22, entry), (22, exports), (35, #"{"Name": "other"}"#)])
+        #expect(registry.intentions().value.map(\.source) == ["web"])
+        #expect(registry.allIntentions().value.count == 2)
+        #expect(registry.exportedServices.exports("db", to: "other"))
+        #expect(leftOut.hasPrefix("Peerings. Establish them anew") && leftOut.contains("other"))
     }
 
     @Test func metadataWithTheNameIPStaysText() throws {

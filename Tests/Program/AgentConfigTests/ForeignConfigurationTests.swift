@@ -26,6 +26,12 @@ struct ForeignConfigurationTests {
         #expect(made.meshClusterID == "11111111-2222-3333-4444-555555555555")
     }
 
+    @Test func peeringCanBeTurnedOff() throws {
+        #expect(try load("-dev").allowsPeering)
+        #expect(try !load("-dev", "-hcl", "peering { enabled = false }").allowsPeering)
+        #expect(try load("-dev", "-hcl", "peering { enabled = 1 }").warnings.count == 1)
+    }
+
     @Test func aClientAgentTakesTheSameKeys() throws {
         let text = """
             node_id = "bbdd2322-2d27-3ace-e8a1-7ce2a0693a40"

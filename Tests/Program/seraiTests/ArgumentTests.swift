@@ -129,7 +129,7 @@ struct HelpTests {
     }
 
     @Test func whatIsNotOfferedSaysWhy() {
-        for verb in ["troubleshoot", "tls", "peering"] {
+        for verb in ["troubleshoot", "tls"] {
             #expect(NotOffered.reasons[verb]?.isEmpty == false)
         }
     }

@@ -3,15 +3,16 @@ import PreparedQueries
 import Registry
 import Units
 
-/// The search of a prepared query in other datacenters. The first one with an instance ends it.
+/// The search of a prepared query in other datacenters and at peers. The first place with an instance ends it.
 public struct QueryFailover: Sendable {
-    /// The last one that was tried. Nil if the query names no linked one.
-    public private(set) var datacenter: String?
+    /// The last one that was tried. Nil if there was none.
+    public private(set) var place: String?
+    /// The query's own peer does not count. Unknown peers do, as in Consul.
     public private(set) var attempts: Int = 0
     public private(set) var instances: [ServiceHealth] = []
     /// True if the caller may not see some instances.
     public private(set) var isReduced: Bool = false
-    /// True if a datacenter was passed over, because its rows are unknown or too old.
+    /// True if a place was passed over, because its rows are unknown or too old.
     public private(set) var isIncomplete: Bool = false
     /// The age of the oldest rows that were searched, and whether all of them are followed at a datacenter with a leader.
     public private(set) var lastContact: Nanoseconds = .zero
@@ -20,9 +21,17 @@ public struct QueryFailover: Sendable {
     /// Marks a response without instances for which `isIncomplete` is true.
     public static let incompleteHeader: String = "X-Serai-Failover-Incomplete"
 
-    /// Datacenters without contact come last, with their last rows.
+    private enum Rows {
+        case current(ReadView)
+        /// With the last rows, if they count.
+        case silent(ReadView?)
+        case noPeering
+    }
+
+    /// Places without contact come last, with their last rows.
     /// - Parameters:
-    ///   - consistency: with `.consistent`, the last rows don't count.
+    ///   - connect: true if the client calls the instances as members of our mesh. It gets none of a peer.
+    ///   - consistency: with `.consistent`, the last rows of a datacenter don't count.
     ///   - oldest: the greatest age of the last rows. Nil for any.
     public init(
         _ service: PreparedQuery.Service, connect: Bool = false, for caller: Caller, at server: any ServerAPI,
@@ -30,44 +39,82 @@ public struct QueryFailover: Sendable {
     ) async {
         let topic: ViewTopic =
             connect || service.connect ? .meshService(named: service.name) : .service(named: service.name)
-        var silent: [(name: String, last: ReadView?)] = []
-        for name in service.failover.order(among: server.otherDatacenters) where self.instances.isEmpty {
-            // A template can name any service. Only those that the caller may read get a view.
-            guard caller.at(name).permits(.read(.service, service.name)) else {
-                (self.datacenter, self.attempts) = (name, self.attempts + 1)
+        let own: String? = service.place
+        var places: [String] = service.failover.places(among: server.otherDatacenters).filter { $0 != own }
+        if let own { places.insert(own, at: 0) }
+        var silent: [(place: String, last: ReadView?)] = []
+        for place in places where self.instances.isEmpty {
+            var rows: Rows = .noPeering
+            if Place.peer(of: place) != nil {
+                if !connect { rows = await Self.imported(topic.at(place), at: server, oldest: oldest) }
+            } else if caller.at(place).permits(.read(.service, service.name)) {
+                rows = await Self.linked(topic, in: place, at: server, consistency, oldest: oldest)
+            } else {
+                // A template can name any service. Only those that the caller may read get a view.
+                (self.place, self.attempts) = (place, self.attempts + 1)
                 continue
             }
-            var (last, hasContact): (ReadView?, Bool) = (nil, false)
-            do throws(ClusterError) {
-                last = try await server.view(of: topic.at(name), timeout: .seconds(2)).view
-                hasContact = last?.knownLeader ?? false
-            } catch {
-                hasContact = error == .tooManyViews
-            }
-            if consistency == .consistent || last?.lastContact ?? .zero > oldest ?? Nanoseconds(.max) { last = nil }
-            var current: ReadView? = hasContact && consistency == .stale ? last : nil
-            if hasContact, current == nil { current = try? await server.catalog(of: name).confirmedView(of: topic) }
-            if let current {
-                self.noteAge(of: current)
-                self.note(current.registry.instances(for: service, connect: connect, seenBy: caller.at(name)), in: name)
-            } else {
-                silent.append((name, last))
+            switch rows {
+            case .current(let view): self.search(view, of: place, service, connect: connect, for: caller)
+            case .silent(let last): silent.append((place, last))
+            case .noPeering: if place == own { self.place = place } else { self.attempts += 1 }
             }
         }
-        for (name, last) in silent where self.instances.isEmpty {
-            if let last { self.noteAge(of: last) }
-            self.note(last?.registry.instances(for: service, connect: connect, seenBy: caller.at(name)), in: name)
+        for (place, last) in silent where self.instances.isEmpty {
+            self.search(last, of: place, service, connect: connect, for: caller)
         }
     }
 
-    private mutating func noteAge(of view: ReadView) {
+    private static func imported(_ topic: ViewTopic, at server: any ServerAPI, oldest: Nanoseconds?) async -> Rows {
+        do throws(ClusterError) {
+            let view: ReadView = try await server.view(of: topic, timeout: .seconds(2)).view
+            return view.knownLeader ? .current(view) : .silent(view.isSilent(beyond: oldest) ? nil : view)
+        } catch {
+            return error.isNoPath ? .noPeering : .silent(nil)
+        }
+    }
+
+    private static func linked(
+        _ topic: ViewTopic, in datacenter: String, at server: any ServerAPI, _ consistency: Consistency,
+        oldest: Nanoseconds?
+    ) async -> Rows {
+        var (last, hasContact): (ReadView?, Bool) = (nil, false)
+        do throws(ClusterError) {
+            last = try await server.view(of: topic.at(datacenter), timeout: .seconds(2)).view
+            hasContact = last?.knownLeader ?? false
+        } catch {
+            hasContact = error == .tooManyViews
+        }
+        if consistency == .consistent || last?.lastContact ?? .zero > oldest ?? Nanoseconds(.max) { last = nil }
+        if hasContact, consistency == .stale, let last { return .current(last) }
+        if hasContact, let view = try? await server.catalog(of: datacenter).confirmedView(of: topic) {
+            return .current(view)
+        }
+        return .silent(last)
+    }
+
+    private mutating func search(
+        _ view: ReadView?, of place: String, _ service: PreparedQuery.Service, connect: Bool, for caller: Caller
+    ) {
+        self.place = place
+        if place != service.place { self.attempts += 1 }
+        guard let view else {
+            self.isIncomplete = true
+            return
+        }
+        let found: Prefiltered<[ServiceHealth]> = view.registry.instances(
+            for: service, connect: connect, seenBy: caller.at(place))
+        self.instances = found.value
+        self.isReduced = self.isReduced || found.isReduced
         self.lastContact = max(self.lastContact, view.lastContact)
         self.knownLeader = self.knownLeader && view.knownLeader
     }
+}
 
-    private mutating func note(_ found: Prefiltered<[ServiceHealth]>?, in name: String) {
-        (self.datacenter, self.attempts, self.instances) = (name, self.attempts + 1, found?.value ?? [])
-        self.isReduced = self.isReduced || found?.isReduced == true
-        self.isIncomplete = self.isIncomplete || found == nil
+extension ReadView {
+    /// True if a peer's rows are too old for a reader. No read can renew them, so they have no age while the peer answers.
+    public func isSilent(beyond oldest: Nanoseconds?) -> Bool {
+        guard let oldest else { return false }
+        return !self.knownLeader && self.lastContact > oldest
     }
 }

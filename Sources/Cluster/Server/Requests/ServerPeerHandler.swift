@@ -138,11 +138,15 @@ struct ServerPeerHandler: PeerHandler {
     private func answer(
         _ http: PeerHTTPRequest, within milliseconds: UInt32, from peer: NodeIdentity
     ) async -> PeerResponse {
+        var response = PeerResponse()
+        if peer.role == .server, let rows = await self.services.links?.peerings.answer(sibling: http) {
+            response.http = rows
+            return response
+        }
         var http = http
         if milliseconds > 0 { http.headers.append(PeerHeader(ForwardedHeader.timeLimit, String(milliseconds))) }
         // The last header counts, because the agent itself may have written one before it.
         http.headers.append(PeerHeader(ForwardedHeader.agentID, peer.nodeID.uuid))
-        var response = PeerResponse()
         response.http = await self.services.answer(http, from: peer.name)
         return response
     }

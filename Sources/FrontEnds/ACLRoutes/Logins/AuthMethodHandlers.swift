@@ -108,7 +108,7 @@ struct AuthMethodHandlers {
             Nothing was deleted, because global tokens of an auth method with this name would stay valid \
             (\(left.count) in all): \(shown). Delete them first with serai acl token delete. \
             GET /v1/acl/tokens?authmethod=\(id) lists them. If they should stay, or are from another \
-            datacenter's method, send DELETE /v1/acl/auth-method/\(id)?tokens=keep
+            datacenter's method, add -keep-tokens, or send DELETE /v1/acl/auth-method/\(id)?tokens=keep
             """
         throw APIError(409, text)
     }

@@ -174,7 +174,9 @@ enum CatalogHandlers {
         return try await api.read(request, isCatalog: true, query) { nodes, mark in
             .json(request, mark: mark, capacity: nodes.count * 300) { writer in
                 writer.array(nodes) {
-                    if meta.admits($1), filter.admits($1) { $0.node($1.translated(if: api.translates(request))) }
+                    if meta.admits($1), filter.admits($1) {
+                        $0.node($1.translated(if: api.translates(request)), peer: request.peer)
+                    }
                 }
             }
         }
@@ -233,7 +235,7 @@ enum CatalogHandlers {
                 let named = NamedDefaults(request)
                 writer.array(instances) {
                     if meta.admits($1.node), filter.admits($1) {
-                        $0.catalogInstance($1.translated(if: api.translates(request)), in: named)
+                        $0.catalogInstance($1.translated(if: api.translates(request)), in: named, peer: request.peer)
                     }
                 }
             }
@@ -251,12 +253,13 @@ enum CatalogHandlers {
                 guard let found else { return writer.null() }
                 writer.object { writer in
                     writer.field("Node") {
-                        $0.node(found.node.translated(if: api.translates(request)), in: .init(request))
+                        $0.node(
+                            found.node.translated(if: api.translates(request)), in: .init(request), peer: request.peer)
                     }
                     writer.object("Services") { writer in
                         for service in found.services where filter.admits(service) {
                             writer.key(text: service.id)
-                            writer.service(service.translated(if: api.translates(request)))
+                            writer.service(service.translated(if: api.translates(request)), peer: request.peer)
                         }
                     }
                 }
@@ -272,14 +275,14 @@ enum CatalogHandlers {
                 writer.object { writer in
                     writer.key("Node")
                     if let found {
-                        writer.node(found.node.translated(if: api.translates(request)))
+                        writer.node(found.node.translated(if: api.translates(request)), peer: request.peer)
                     } else {
                         writer.null()
                     }
                     writer.key("Services")
                     if let found {
                         writer.array(found.services.filtered(by: filter)) {
-                            $0.service($1.translated(if: api.translates(request)))
+                            $0.service($1.translated(if: api.translates(request)), peer: request.peer)
                         }
                     } else {
                         writer.null()
@@ -300,11 +303,8 @@ enum CatalogHandlers {
 struct MetaFilter: Sendable {
     /// If a key occurs twice, the last value counts.
     private let pairs: [String: String]
-    /// True with `?peer`, which requests services from another cluster. There are none.
-    private let isElsewhere: Bool
 
     init(_ query: Query) {
-        self.isElsewhere = !query.isEmpty && !query["peer"].isEmpty
         let pairs = query.isEmpty ? [] : query.all("node-meta")
         self.pairs = pairs.reduce(into: [:]) { pairs, text in
             let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
@@ -312,9 +312,9 @@ struct MetaFilter: Sendable {
         }
     }
 
-    var isEmpty: Bool { self.pairs.isEmpty && !self.isElsewhere }
+    var isEmpty: Bool { self.pairs.isEmpty }
 
     func admits(_ node: Node) -> Bool {
-        !self.isElsewhere && self.pairs.allSatisfy { node.meta[$0.key] == $0.value }
+        self.pairs.allSatisfy { node.meta[$0.key] == $0.value }
     }
 }

@@ -46,50 +46,51 @@ public enum FrequentRoutes {
             traits: .datacenterInBody),
         Route(
             .get, "/v1/catalog/nodes", CatalogHandlers.nodes, of: .node, needs: .byContent, lists: .all(.node),
-            stream: .nodes, view: { _ in .nodes }),
+            stream: .nodes, traits: .acceptsPeer, view: { _ in .nodes }),
         Route(
             .get, "/v1/catalog/services", CatalogHandlers.services, of: .service, needs: .byContent,
-            lists: .all(.service), stream: .serviceNames, traits: [.acceptsCached, .answersFromCache],
+            lists: .all(.service), stream: .serviceNames, traits: [.acceptsPeer, .acceptsCached, .answersFromCache],
             view: { _ in .services }),
         Route(
             .get, "/v1/catalog/service/*", CatalogHandlers.service, of: .service, needs: .byContent, lists: .instances,
-            stream: .instances, traits: [.acceptsCached, .answersFromCache], view: ViewTopic.service),
+            stream: .instances, traits: [.acceptsPeer, .acceptsCached, .answersFromCache], view: ViewTopic.service),
         Route(
             .get, "/v1/catalog/node/*", CatalogHandlers.node, of: .node, needs: .byContent, lists: .onNode,
-            view: ViewTopic.node),
+            traits: .acceptsPeer, view: ViewTopic.node),
         Route(
             .get, "/v1/catalog/node-services/*", CatalogHandlers.nodeServices, of: .node, needs: .byContent,
-            lists: .onNode, view: ViewTopic.node),
+            lists: .onNode, traits: .acceptsPeer, view: ViewTopic.node),
         Route(.get, "/", StatusHandlers.root, of: .status, needs: .free, answeredBy: .thisNode),
         Route(
             .get, "/v1/catalog/datacenters", CatalogHandlers.datacenters, of: .status, needs: .free,
             answeredBy: .thisNode),
         Route(
             .get, "/v1/catalog/connect/*", MeshCatalogHandlers.instances, of: .service, needs: .byContent,
-            lists: .meshEndpoints, stream: .instances, traits: .acceptsCached, view: ViewTopic.meshService),
+            lists: .meshEndpoints, stream: .instances, traits: [.acceptsPeer, .acceptsCached],
+            view: ViewTopic.meshService),
         Route(
             .get, "/v1/catalog/gateway-services/*", MeshCatalogHandlers.services, of: .service,
-            needs: .named(.read, .service), lists: .all(.service)),
+            needs: .named(.read, .service), lists: .all(.service), traits: .acceptsPeer),
     ]
 
     private static let health: [Route] = [
         Route(
             .get, "/v1/health/service/*", HealthHandlers.service, of: .service, needs: .byContent, lists: .instances,
-            stream: .health, traits: [.acceptsCached, .answersFromCache], view: ViewTopic.service),
+            stream: .health, traits: [.acceptsPeer, .acceptsCached, .answersFromCache], view: ViewTopic.service),
         Route(
             .get, "/v1/health/node/*", HealthHandlers.node, of: .node, needs: .byContent, lists: .onNode,
-            stream: .checks, view: ViewTopic.node),
+            stream: .checks, traits: .acceptsPeer, view: ViewTopic.node),
         Route(
             .get, "/v1/health/checks/*", HealthHandlers.checks, of: .service, needs: .byContent, lists: .instances,
-            stream: .checks, view: ViewTopic.service),
+            stream: .checks, traits: .acceptsPeer, view: ViewTopic.service),
         Route(
             .get, "/v1/health/state/*", HealthHandlers.state, of: .node, needs: .byContent,
-            lists: .all(.node, .service), stream: .checks, view: ViewTopic.checks),
+            lists: .all(.node, .service), stream: .checks, traits: .acceptsPeer, view: ViewTopic.checks),
         Route(
             .get, "/v1/health/connect/*", MeshCatalogHandlers.health, of: .service, needs: .named(.read, .service),
-            lists: .meshEndpoints, stream: .health, traits: .acceptsCached, view: ViewTopic.meshService),
+            lists: .meshEndpoints, stream: .health, traits: [.acceptsPeer, .acceptsCached], view: ViewTopic.meshService),
         Route(
             .get, "/v1/health/ingress/*", MeshCatalogHandlers.gateways, of: .service, needs: .named(.read, .service),
-            lists: .ingressGateways, stream: .health, traits: .acceptsCached),
+            lists: .ingressGateways, stream: .health, traits: [.acceptsPeer, .acceptsCached]),
     ]
 }

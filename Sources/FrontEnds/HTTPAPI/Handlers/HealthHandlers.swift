@@ -23,7 +23,7 @@ enum HealthHandlers {
             .json(request, mark: mark, capacity: instances.count * 1024) { writer in
                 writer.array(request.readsFarView ? instances : api.newest(instances)) { writer, instance in
                     guard meta.admits(instance.node), filter.admits(instance) else { return }
-                    writer.instance(instance.translated(if: isWAN))
+                    writer.instance(instance.translated(if: isWAN), peer: request.peer)
                 }
             }
         }
@@ -73,7 +73,7 @@ enum HealthHandlers {
         }
         return try await api.read(request, isCatalog: true, filtered) { checks, mark in
             .json(request, mark: mark, capacity: checks.count * 320) {
-                $0.checks((request.readsFarView ? checks : api.newest(checks)).filtered(by: filter))
+                $0.checks((request.readsFarView ? checks : api.newest(checks)).filtered(by: filter), peer: request.peer)
             }
         }
     }

@@ -25,7 +25,7 @@ enum MeshCatalogHandlers {
             .json(request, mark: mark, capacity: instances.count * 512) { writer in
                 writer.array(instances) {
                     if meta.admits($1.node), filter.admits($1) {
-                        $0.catalogInstance($1.translated(if: api.translates(request)))
+                        $0.catalogInstance($1.translated(if: api.translates(request)), peer: request.peer)
                     }
                 }
             }
@@ -59,7 +59,7 @@ enum MeshCatalogHandlers {
                 writer.array(instances) { writer, instance in
                     if passing, instance.status != .passing { return }
                     if meta.admits(instance.node), filter.admits(instance) {
-                        writer.instance(instance.translated(if: api.translates(request)))
+                        writer.instance(instance.translated(if: api.translates(request)), peer: request.peer)
                     }
                 }
             }

@@ -68,10 +68,11 @@ extension JSONWriter {
         }
     }
 
-    public mutating func node(_ node: Node, in named: NamedDefaults = .init()) {
+    public mutating func node(_ node: Node, in named: NamedDefaults = .init(), peer: String = "") {
         self.object { writer in
             writer.nodeFields(node, metaName: "Meta")
             if named.partition { writer.field("Partition", "default") }
+            if !peer.isEmpty { writer.field("PeerName", peer) }
             writer.indexes(node.createIndex, node.modifyIndex)
         }
     }
@@ -92,7 +93,7 @@ extension JSONWriter {
 
     /// Writes a service in the response for a node or for health.
     /// - Parameter noTagsAreNull: true to write `null` for no tags, false for an empty list.
-    public mutating func service(_ service: ServiceInstance, noTagsAreNull: Bool = false) {
+    public mutating func service(_ service: ServiceInstance, noTagsAreNull: Bool = false, peer: String = "") {
         self.object { writer in
             writer.optionalField("Kind", service.kind)
             writer.field("ID", service.id)
@@ -111,6 +112,7 @@ extension JSONWriter {
             writer.field("EnableTagOverride", service.enableTagOverride)
             writer.field("Proxy") { $0.proxy(service.proxyJSON) }
             writer.connect(of: service, name: "Connect", localityName: "Locality")
+            if !peer.isEmpty { writer.field("PeerName", peer) }
             writer.indexes(service.createIndex, service.modifyIndex)
         }
     }
@@ -150,7 +152,7 @@ extension JSONWriter {
     }
 
     /// Writes an instance for `/v1/catalog/service/:name`, with all fields in one object.
-    mutating func catalogInstance(_ instance: CatalogInstance, in named: NamedDefaults = .init()) {
+    mutating func catalogInstance(_ instance: CatalogInstance, in named: NamedDefaults = .init(), peer: String = "") {
         let service = instance.service
         self.object { writer in
             writer.nodeFields(instance.node, metaName: "NodeMeta")
@@ -170,6 +172,7 @@ extension JSONWriter {
             writer.field("ServiceEnableTagOverride", service.enableTagOverride)
             writer.field("ServiceProxy") { $0.proxy(service.proxyJSON) }
             writer.connect(of: service, name: "ServiceConnect", localityName: "ServiceLocality")
+            if !peer.isEmpty { writer.field("PeerName", peer) }
             writer.defaults(named)
             writer.indexes(service.createIndex, service.modifyIndex)
         }
@@ -177,17 +180,17 @@ extension JSONWriter {
 
     /// Writes an instance for `/v1/health/service/:name`, with its node and the checks of both.
     /// - Parameter noneAreNull: true to write `null` for missing tags and checks, false for empty lists.
-    public mutating func instance(_ instance: ServiceHealth, noneAreNull: Bool = false) {
+    public mutating func instance(_ instance: ServiceHealth, noneAreNull: Bool = false, peer: String = "") {
         self.object { writer in
-            writer.field("Node") { $0.node(instance.node) }
-            writer.field("Service") { $0.service(instance.service, noTagsAreNull: noneAreNull) }
+            writer.field("Node") { $0.node(instance.node, peer: peer) }
+            writer.field("Service") { $0.service(instance.service, noTagsAreNull: noneAreNull, peer: peer) }
             writer.key("Checks")
             if noneAreNull && instance.checks.isEmpty { return writer.null() }
-            writer.array(instance.checks) { $0.check($1, noTagsAreNull: noneAreNull) }
+            writer.array(instance.checks) { $0.check($1, noTagsAreNull: noneAreNull, peer: peer) }
         }
     }
 
-    public mutating func check(_ check: HealthCheck, noTagsAreNull: Bool = false) {
+    public mutating func check(_ check: HealthCheck, noTagsAreNull: Bool = false, peer: String = "") {
         self.object { writer in
             writer.field("Node", check.node)
             writer.field("CheckID", check.id)
@@ -203,14 +206,15 @@ extension JSONWriter {
             writer.field("Interval", check.interval)
             writer.field("Timeout", check.timeout)
             writer.field("ExposedPort", 0)
+            if !peer.isEmpty { writer.field("PeerName", peer) }
             writer.key("Definition")
             writer.raw(json: check.definitionJSON.isEmpty ? noFields : check.definitionJSON)
             writer.indexes(check.createIndex, check.modifyIndex)
         }
     }
 
-    public mutating func checks(_ checks: [HealthCheck]) {
-        self.array(checks) { $0.check($1) }
+    public mutating func checks(_ checks: [HealthCheck], peer: String = "") {
+        self.array(checks) { $0.check($1, peer: peer) }
     }
 }
 

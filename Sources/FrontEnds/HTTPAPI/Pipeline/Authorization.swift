@@ -23,7 +23,7 @@ extension HTTPAPI {
             question = .init(action, resource, .named(ByteKey(self.cluster.identity.nodeName)))
         }
         guard self.setCaller(of: &request, route) else { return false }
-        try request.require(question)
+        try request.require(request.readsPeer && !request.caller.seesCatalog ? Caller.importNeed : question)
         self.noteListed(request, route)
         return true
     }
@@ -43,8 +43,8 @@ extension HTTPAPI {
         guard let caller = request.identified ?? self.callers.known(request.token) ?? self.callerBeforeServers(route)
         else { return false }
         request.caller = caller
-        if request.readsFarView { (request.homeCaller, request.caller) = (caller, caller.at(request.query["dc"])) }
         request.uses = self.uses.map { .passUnretained($0) }
+        if request.readsFarView { request.takeFarRights() }
         // A request that waits is identified again.
         request.identified = nil
         return true

@@ -102,11 +102,22 @@ extension HTTPAPI {
                 403, "other datacenters can't use this route: ask a node of \(self.cluster.identity.datacenter)")
         }
         // Consul would apply a repeated write twice.
-        guard self.isRelayed(route) else { return nil }
+        guard self.isRelayed(route), (self.relay as? any LinkedRelay)?.takesFarRequests != true else { return nil }
         var refusal = APIError(503, "\(self.cluster.identity.datacenter) answers this when its migration is finished")
         refusal.isNotPlaced = true
         return refusal
     }
+}
+
+/// The relay of a server that may have links.
+public protocol LinkedRelay: Relay {
+    /// True if the other datacenters send each write only once.
+    var takesFarRequests: Bool { get }
+}
+
+extension APIRequest {
+    /// True if a server of another datacenter asks for itself. A client's request always has an address.
+    public var isOwnCallOfLink: Bool { self.received.agent.isLink && self.client.address.isEmpty }
 }
 
 /// Gives a request the token that may leave this datacenter, and no more time than its agent waits.

@@ -45,7 +45,7 @@ extension HTTPAPI {
                 request.identified = try await self.identify(request)
             } catch {
                 // It may be a local token of the other datacenter.
-                guard admitted.readsFarView, error.status == 403 else { throw error }
+                guard admitted.readsFarView, !admitted.readsPeer, error.status == 403 else { throw error }
                 if self.forwarder == nil,
                     try self.isLocalToken(self.usedToken(of: request), in: await self.view(.stale))
                 {
@@ -79,7 +79,7 @@ extension HTTPAPI {
         case identify
         /// A client agent forwards the request.
         case forward(any RequestForwarder)
-        /// A view answers, or else the request is forwarded. A server has views only of other datacenters.
+        /// A view answers, or else the request is forwarded. A server has views only of other places.
         case view(Route)
         /// A server asks its relay first.
         case relay
@@ -99,6 +99,9 @@ extension HTTPAPI {
         try request.readIdempotencyKey(for: route)
         try self.refuseUnavailable(route, request)
         try request.checkCacheControl(for: route)
+        if route.traits.contains(.acceptsPeer), !request.query.isEmpty, !request.query["peer"].isEmpty {
+            return try self.dispatchPeerRead(&request, route)
+        }
         if self.hasFarView(for: request, route) {
             request.homeCaller = .nobody
             return try self.authorize(&request, to: route) ? .view(route) : .identify

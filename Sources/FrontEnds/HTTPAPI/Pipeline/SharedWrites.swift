@@ -46,6 +46,11 @@ extension HTTPAPI {
 }
 
 extension APIRequest {
+    /// True for a compare-and-set with an index of a secondary's copy.
+    public var hasIndexOfCopy: Bool {
+        self.received.agent.isLink && self.query.has(HTTPAPI.copyParameter) && (UInt64(self.query["cas"]) ?? 0) > 0
+    }
+
     /// Translates the index of a compare-and-set that a secondary has found right in its copy.
     /// - Parameter stored: the record's modify index here; nil if it does not exist.
     public func index(atPrimary index: UInt64, stored: UInt64?, in registry: Registry) -> UInt64 {

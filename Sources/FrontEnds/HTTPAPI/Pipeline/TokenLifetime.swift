@@ -89,7 +89,7 @@ extension APIRequest {
         var request = try self.asking(with: self.query.parameters.filter { !Self.waitParameters.contains($0.name) })
         if request.phase.allowsParking { request.phase = .parkable }
         request.source = .server
-        (request.caller, request.homeCaller) = (.nobody, nil)
+        (request.caller, request.homeCaller, request.readsPeer) = (.nobody, nil, false)
         return request
     }
 

@@ -71,20 +71,23 @@ struct CentralDefaults {
     /// A transparent proxy also gets an upstream for each override, and `*` for the defaults.
     private mutating func upstreams(of block: Fields, written: Fields, _ central: Fields) -> [Fields] {
         let defaults: Fields = central.object("Defaults")
-        var overrides: [String: Fields] = [:]
-        for one in central.list("Overrides") { overrides[one.fields.text("Name").asciiLowercased] = one.fields }
+        var overrides: [Service: Fields] = [:]
+        for one in central.list("Overrides").map(\.fields) {
+            overrides[Service(name: one.text("Name").asciiLowercased, peer: one.text("Peer"))] = one
+        }
         var upstreams: [Fields] = written.list("Upstreams").map(\.fields)
         if block.text("Mode") == "transparent" {
-            let named: Set<String> = Set(upstreams.compactMap(Self.service(of:)))
-            let names: [String] = overrides.values.map { $0.text("Name") } + (defaults.isEmpty ? [] : ["*"])
-            for name in names.sorted() where !named.contains(name.asciiLowercased) {
+            let named: Set<Service> = Set(upstreams.compactMap(Self.service(of:)))
+            let local: [Fields] = overrides.values.filter { $0.text("Peer").isEmpty }
+            let names: [String] = local.map { $0.text("Name") } + (defaults.isEmpty ? [] : ["*"])
+            for name in names.sorted() where !named.contains(Service(name: name.asciiLowercased, peer: "")) {
                 upstreams.append(["DestinationName": .string(name), "CentrallyConfigured": .bool(true)])
             }
         }
         for (place, upstream) in upstreams.enumerated() {
-            guard let name = Self.service(of: upstream) else { continue }
-            let override: Fields = overrides[name] ?? [:]
-            var configs: [Fields] = name == "*" ? [] : self.protocols(of: name)
+            guard let service = Self.service(of: upstream) else { continue }
+            let override: Fields = overrides[service] ?? [:]
+            var configs: [Fields] = service.name == "*" || !service.peer.isEmpty ? [] : self.protocols(of: service.name)
             configs += [
                 Self.config(ofUpstream: defaults), Self.config(ofUpstream: override), upstream.object("Config"),
             ]
@@ -95,12 +98,17 @@ struct CentralDefaults {
         return upstreams
     }
 
-    /// In lower case. Nil if the upstream is not a service of this cluster.
-    private static func service(of upstream: Fields) -> String? {
-        guard upstream.text("DestinationType") != "prepared_query", upstream.text("DestinationPeer").isEmpty else {
-            return nil
-        }
-        return upstream.text("DestinationName").asciiLowercased
+    private struct Service: Hashable {
+        /// In lower case.
+        var name: String
+        /// "" for this mesh.
+        var peer: String
+    }
+
+    /// Nil for a prepared query.
+    private static func service(of upstream: Fields) -> Service? {
+        guard upstream.text("DestinationType") != "prepared_query" else { return nil }
+        return Service(name: upstream.text("DestinationName").asciiLowercased, peer: upstream.text("DestinationPeer"))
     }
 
     /// The two lowest layers of an upstream's `Config`.

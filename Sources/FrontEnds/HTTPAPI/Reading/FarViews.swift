@@ -7,6 +7,19 @@ import Units
 
 extension APIRequest {
     var readsFarView: Bool { self.homeCaller != nil }
+
+    /// The place of that view.
+    var place: String { self.readsPeer ? Place.of(peer: self.peer) : self.query["dc"] }
+
+    mutating func takeFarRights() {
+        let home: Caller = self.caller
+        if self.readsPeer, self.uses != nil {
+            for use in home.importUses { self.note(use) }
+            // The names in the request are not ours.
+            self.uses = nil
+        }
+        (self.homeCaller, self.caller) = (home, home.at(self.place))
+    }
 }
 
 extension HTTPAPI {
@@ -23,6 +36,7 @@ extension HTTPAPI {
             try self.checkRates(request)
             return try await self.forward(request, by: forwarder)
         }
+        if request.readsPeer, let route = request.route { return try await self.answerPeerRead(request, route) }
         let (server, name): (any ServerAPI, String) = (try self.server, request.query["dc"])
         // A local token would arrive as anonymous, and get an empty list.
         guard request.readsFarView, let route = request.route, let topic = route.view?(request),
@@ -48,7 +62,7 @@ extension HTTPAPI {
     /// True if the response shows WAN addresses.
     /// - Parameter datacenter: where the rows are from, if a failover has found them.
     public func translates(_ request: APIRequest, rowsOf datacenter: String? = nil) -> Bool {
-        guard self.wantsWANAddresses(request) else { return false }
+        guard self.wantsWANAddresses(request), !request.readsPeer else { return false }
         if let datacenter { return request.origin != DatacenterStatus.nodeName(of: datacenter) }
         return request.readsFarView || request.received.agent.isLink
     }

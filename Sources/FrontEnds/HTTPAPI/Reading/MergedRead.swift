@@ -6,8 +6,8 @@ import Registry
 // bodies are not cached: the cache knows only the index of the instances.
 
 extension APIRequest {
-    /// As in Consul, the parameter's value does not matter.
-    var mergesDefaults: Bool { !self.query.isEmpty && self.query.has("merge-central-config") }
+    /// As in Consul, the parameter's value does not matter. Our entries don't apply to a peer's rows.
+    var mergesDefaults: Bool { !self.query.isEmpty && self.query.has("merge-central-config") && !self.readsPeer }
 }
 
 /// A row or an answer that contains registrations.

@@ -170,6 +170,9 @@ extension HTTPAPI {
         {
             return newest
         }
+        if request.readsPeer, case .view(let topic, _) = request.source {
+            return try await self.peerView(of: topic, wasUnknown: pause.seen.rawValue == 0)
+        }
         return try await self.view(request, options)
     }
 
@@ -254,6 +257,8 @@ extension HTTPAPI {
         case .view where request.fetchesFarRows:
             change = { [pause = self.surroundings.pause] () async throws(ClusterError) in _ = try? await pause(timeout)
             }
+        case .view(let topic, _) where request.readsPeer:
+            change = { () async throws(ClusterError) in await self.waitForPeer(topic, after: index, timeout: timeout) }
         case .view(let topic, _):
             let cluster = self.cluster
             change = { () async throws(ClusterError) in

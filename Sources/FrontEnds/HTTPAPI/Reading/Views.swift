@@ -123,6 +123,10 @@ extension HTTPAPI {
     }
 
     private func topic(for request: APIRequest, _ route: Route) -> ViewTopic? {
+        if request.readsPeer {
+            let topic: ViewTopic = request.peerTopic(of: route)
+            return self.cluster.offersView(of: topic, to: request.caller) ? topic : nil
+        }
         guard request.asksForView else { return nil }
         let datacenter: String? = request.readsFarView ? request.query["dc"] : nil
         guard let topic = route.view?(request)?.at(datacenter), self.cluster.offersView(of: topic, to: request.caller)
@@ -136,6 +140,7 @@ extension HTTPAPI {
     public func view(_ request: APIRequest, _ consistency: Consistency) async throws(APIError) -> ReadView {
         switch request.source {
         case .server: return try await self.view(consistency)
+        case .view(let topic, _) where request.readsPeer: return try await self.peerView(of: topic)
         case .view(let topic, _):
             do throws(ClusterError) {
                 if request.fetchesFarRows, let name = topic.datacenter, let server = try? self.server {

@@ -86,6 +86,8 @@ public final class Route: Sendable {
         public static var refusesIdempotencyKey: Traits { Traits(rawValue: 1 << 8) }
         /// `Datacenter` in the body takes precedence over `?dc`.
         public static var datacenterInBody: Traits { Traits(rawValue: 1 << 9) }
+        /// It reads the catalog, and with `?peer` what that peer exports.
+        public static var acceptsPeer: Traits { Traits(rawValue: 1 << 10) }
         /// A secondary datacenter lets its primary answer.
         public static var sharedWrite: Traits { Traits(rawValue: 1 << 14) }
         /// The handler sets `cached`, so an agent tells its server which body it has. `answersFromCache` implies this.

@@ -25,7 +25,7 @@ const day = 86_400
 export function open(main, signal) {
   /** @type {Cluster|undefined} */
   let cluster
-  let refusal, nodes, roots, links, said = ''
+  let refusal, nodes, roots, links, peers, peerings, said = ''
   /** When nodes were registered, lost and found within the last hour; nothing if the token may not see all. @type {any[]|undefined} */
   let lost
   const page = { title: 'Cluster', heard: '', draw }
@@ -40,10 +40,14 @@ export function open(main, signal) {
 
   examine(signal, draw)
   if (others) import('./datacenters.js').then(({ followLinks }) => { links = followLinks(signal, draw) })
+  follow('peerings', value => {
+    peerings = value
+    if (peers || value.length) import('./peers.js').then(({ section }) => { peers = section; draw() })
+  }, signal, () => {}, 5, 10)
 
   function draw() {
     if (signal.aborted) return
-    if (refusal?.status === 403 && !cluster) return patch(main, h('h1', {}, 'Cluster'), h('p', {}, 'The servers need a token with the permission operator:read.'))
+    if (refusal?.status === 403 && !cluster) return patch(main, h('h1', {}, 'Cluster'), h('p', {}, 'The servers need a token with the permission operator:read.'), peers?.(peerings))
     if (!cluster) return (refusal || findings().length) && patch(main, h('header', { class: 'title' }, h('div', {}, h('h1', {}, 'Cluster'), h('p', {}, refusal?.message))), diagnosis())
     const [text, about] = headline(cluster)
     page.title = text
@@ -53,7 +57,7 @@ export function open(main, signal) {
       h('header', { class: 'title' }, h('div', {}, h('h1', {}, text), h('p', {}, about, said && h('span', { role: 'status' }, ` ${said}`))),
         h('div', { class: 'tools' }, h('button', { type: 'button', disabled: isOff, onclick: snapshot }, 'Save a snapshot'),
           cluster.Servers.filter(server => server.Voter).length > 1 && h('button', { type: 'button', disabled: isOff, onclick: () => handOver() }, 'Hand over the lead…'))),
-      diagnosis(), servers(cluster), links?.(), h('div', { class: 'three' }, writes(cluster), versions(), ahead(cluster))))
+      diagnosis(), servers(cluster), links?.(), peers?.(peerings), h('div', { class: 'three' }, writes(cluster), versions(), ahead(cluster))))
   }
 
   /** @param {Cluster} cluster */

@@ -2,6 +2,7 @@
 
 import { get, send as change } from './api.js'
 import { count, list } from './dom.js'
+import { sourceOf } from './places.js'
 
 /**
  * An intention as `/v1/connect/intentions` answers it. Lists of them are in the order in which they are asked.
@@ -11,7 +12,16 @@ import { count, list } from './dom.js'
  */
 
 const alike = (one, other) => one.toLowerCase() === other.toLowerCase()
-const covers = (pattern, name) => pattern === '*' || alike(pattern, name)
+const covers = (pattern, name) => pattern === starOf(name) || alike(pattern, name)
+
+/** The peer of `peer:NAME/service`. */
+export const peerOf = source => source.match(/^peer:([^/]+)\//)?.[1]
+/** `*` never covers the services of a peer. */
+export const starOf = source => sourceOf('*', peerOf(source))
+/** Puts each source's peer into its name, so that nothing takes it for a local service. */
+export const withPeers = rules => rules.map(rule => ({ ...rule, SourceName: sourceOf(rule.SourceName, rule.SourcePeer) }))
+/** Finds a source among those of an entry. */
+export const isSource = source => one => alike(sourceOf(one.Name, one.Peer), source)
 
 /** What one rule says: `yes`, `no`, or `some` when it depends on the request. @param {Rule} rule */
 export const answerOf = rule => rule.Permissions?.length ? 'some' : rule.Action === 'allow' ? 'yes' : 'no'
@@ -70,8 +80,8 @@ export async function entryOf(destination) {
  */
 export function changed(entry, source, destination, rule) {
   const sources = [...entry?.Sources ?? []]
-  const at = sources.findIndex(one => alike(one.Name, source))
-  const { Action, Permissions, ...rest } = sources[at] ?? { Name: source }
+  const at = sources.findIndex(isSource(source)), Peer = peerOf(source)
+  const { Action, Permissions, ...rest } = sources[at] ?? { Name: source.slice(sourceOf('', Peer).length), Peer }
   const now = `${new Date().toISOString().slice(0, 19)}Z`
   const wanted = rule && { LegacyCreateTime: now, ...rest, ...rule, LegacyUpdateTime: now }
   if (at < 0) sources.push(wanted)

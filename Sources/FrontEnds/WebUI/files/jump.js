@@ -3,7 +3,7 @@
 import { get } from './api.js'
 import { h, patch } from './dom.js'
 import { allLines } from './health.js'
-import { read, to, toKey, toNode, toService } from './places.js'
+import { read, sourceOf, to, toKey, toNode, toService } from './places.js'
 
 /** @typedef {{name: string, what: string, address: string}} Place */
 
@@ -90,7 +90,7 @@ export function jump(overview, go) {
     draw()
   }, () => {})
   get('connect/intentions', end.signal).then(({ value }) => {
-    intentions = value.map(({ SourceName: source, DestinationName: destination }) => ({
+    intentions = value.map(rule => [sourceOf(rule.SourceName, rule.SourcePeer), rule.DestinationName]).map(([source, destination]) => ({
       name: `${source} → ${destination}`, what: 'intention', address: `${to('intentions')}?${new URLSearchParams({ source, destination })}` }))
     draw()
   }, () => {})

@@ -4,7 +4,7 @@ import { follow, get } from './api.js'
 import { count, h, many, patch, sign } from './dom.js'
 import { why } from './explain.js'
 import { stateOf, words } from './health.js'
-import { affected, answerOf, changed, conditions, entryOf, few, replace } from './intentions.js'
+import { affected, answerOf, changed, conditions, entryOf, few, isSource, peerOf, replace, starOf, withPeers } from './intentions.js'
 import { matrix } from './matrix.js'
 import { toService } from './places.js'
 
@@ -14,7 +14,7 @@ const methods = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE', 'HEAD', 'OPTIONS']
 const yes = { allow: 'yes', deny: 'no' }
 
 /** The rule that one step of the precedence looks for: the most exact one first. */
-const steps = (from, to) => [...new Set([[from, to], ['*', to], [from, '*'], ['*', '*']].map(pair => pair.join(' → ')))]
+const steps = (from, to) => [...new Set([[from, to], [starOf(from), to], [from, '*'], [starOf(from), '*']].map(pair => pair.join(' → ')))]
 
 /**
  * @param {HTMLElement} main
@@ -63,7 +63,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
     pairs))
 
   follow('connect/intentions', (value, filtered) => {
-    rules = value
+    rules = withPeers(value)
     isRead = true
     isFiltered = filtered
     refusal = undefined
@@ -121,7 +121,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
       if (isComplete && to !== '*') near = (await get(`health/connect/${encodeURIComponent(to)}`, mine).catch(() => null))?.value.length
     } catch (error) { failure = error }
     if (mine.aborted || signal.aborted) return
-    fallback = found?.Default ?? fallback
+    if (!peerOf(from)) fallback = found?.Default ?? fallback
     question = isComplete ? wanted.toString() : ''
     answer = isComplete ? found : undefined
     problem = isComplete ? failure : undefined
@@ -141,7 +141,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
       h('p', { key: 'answer' }, h('b', {}, Allowed ? 'Yes' : 'No'), `, ${who(from)} may ${Allowed ? '' : 'not '}call ${to === '*' ? 'every service' : to}${isRequest() ? ' with this request' : ''}.`),
       isSpecial && h('p', { class: 'why', key: 'why' }, answer.Reason),
       Intentions && h('ol', { key: 'steps' }, reasons(from, to)),
-      facts(to).map((fact, at) => h('p', { class: 'aside', key: `fact ${at}` }, fact)),
+      facts(from, to).map((fact, at) => h('p', { class: 'aside', key: `fact ${at}` }, fact)),
       h('div', { class: 'change', key: 'change' }, change ? preview() : offers()))
   }
 
@@ -149,7 +149,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
 
   /** The rules in the order in which they are asked, with the one that decides. */
   function reasons(from, to) {
-    const { Intentions, DecidedBy, Permission, Default } = answer
+    const { DecidedBy, Permission, Default } = answer, Intentions = withPeers(answer.Intentions)
     const line = (mark, text, note, decides = false) => h('li', { class: decides && 'decides' }, h('span', {}, mark), h('span', {}, text), h('span', {}, note))
     const found = new Map(Intentions.map(rule => [`${rule.SourceName} → ${rule.DestinationName}`.toLowerCase(), rule]))
     const lines = steps(from, to).flatMap(name => {
@@ -168,10 +168,11 @@ export function open(main, signal, { pair: [from, to] = [] }) {
   }
 
   /** What else may be the reason why a call fails. */
-  function facts(to) {
+  function facts(from, to) {
     const line = overview?.Services.find(one => one.Name.toLowerCase() === to.toLowerCase())
     const link = h('a', { href: toService(to) }, to)
     const found = []
+    if (peerOf(from)) found.push(['A peer needs an intention that names it, and an export.'])
     if (to === '*') return found
     if (overview && !line) found.push([isPartial ? 'Your token sees no service with this name.' : `There is no service ${to} yet.`])
     else if (sidecars === 0) found.push([link, ' has no sidecar, so the mesh does not protect it: whoever reaches its port may call it.'])
@@ -250,7 +251,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
     try {
       const before = await entryOf(to)
       // What was shown must be what is replaced.
-      const there = before?.Sources.find(one => one.Name.toLowerCase() === from.toLowerCase())
+      const there = before?.Sources.find(isSource(from))
       const isSeen = JSON.stringify([there?.Action, there?.Permissions]) === JSON.stringify([expected?.Action, expected?.Permissions])
       const entry = changed(before, from, to, rule)
       if (!isSeen || !await replace(to, before, entry)) {

@@ -39,7 +39,7 @@ export function read(pathname, hash = '') {
   if (page === 'services') return { page, datacenter: place }
   if (page === 'nodes') return name === undefined ? { page, datacenter: place } : { page: 'node', name, section: rest[0], datacenter: place }
   if (page === 'kv') return { page: 'keys', ...readKey(text.replace(/^.*?(^|\/)kv(\/|$)/, '')), datacenter: place }
-  if (page === 'cluster' || page === 'overview' && name === 'server-status') return { page: 'cluster', datacenter: place }
+  if (page === 'cluster' || page === 'peers' || page === 'overview' && name === 'server-status') return { page: 'cluster', datacenter: place }
   if (page === 'acls') return { page: 'access', section: name, name: rest[0], datacenter: place }
   if (page === 'intentions' && name?.includes(':')) return { page: 'mesh', pair: pairOf(name), datacenter: place }
   return { page: older[page] ?? 'now', datacenter: place }
@@ -48,6 +48,7 @@ export function read(pathname, hash = '') {
 /** Consul names an intention by source and destination, each with its namespace and in some versions with its partition. */
 function pairOf(id) {
   const parts = id.split(':')
+  if (parts[0] === 'peer' && parts.length === 7) return [`peer:${parts[1]}/${parts[3]}`, parts[6]]
   return [parts[parts.length / 2 - 1] ?? '', parts[parts.length - 1]]
 }
 
@@ -69,6 +70,9 @@ export const to = (page, name) =>
 export const toService = name => to('services', name)
 
 export const toInstance = (name, node, id) => `${toService(name)}/instances/${encodeURIComponent(node)}/${encodeURIComponent(id)}`
+
+/** The source of an intention, as the API takes it. */
+export const sourceOf = (name, peer) => peer ? `peer:${peer}/${name}` : name
 
 export const toNode = name => to('nodes', name)
 

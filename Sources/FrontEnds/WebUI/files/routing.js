@@ -44,7 +44,7 @@ export function routing(signal, name, changed) {
   const label = target => [target.Subset && isOwn(target) ? '' : target.Service, target.Subset, target.Datacenter && `in ${target.Datacenter}`].filter(Boolean).join(' ')
 
   /** True if a target surely takes no calls, false if it does, and nothing if the token can't tell. @param {Target} target */
-  const isEmpty = target => target.Usable ? false : target.Datacenter || !target.Hidden && !isFiltered ? true : undefined
+  const isEmpty = target => target.Usable ? false : !target.Datacenter && !target.Hidden && !isFiltered ? true : undefined
   /** The place of the target that gets the calls for this one; -1 if none does. */
   const taker = place => [place, ...known.Targets[place].Failover ?? []].find(one => !isEmpty(known.Targets[one])) ?? -1
   const fails = place => taker(place) < 0 || known.Targets[taker(place)].Refused
@@ -70,7 +70,7 @@ export function routing(signal, name, changed) {
   /** How many instances there are, or why there is none. @param {Target} target */
   function health(target) {
     if (target.Hidden) return ['Your token may not see its instances (', h('code', {}, `service "${target.Service}"`), ', read).']
-    if (target.Datacenter) return 'Another datacenter can\'t be reached.'
+    if (target.Datacenter) return 'Its instances are in another cluster.'
     if (target.Instances) return stateOf(target) === 'passing' ? `${many(target.Instances, 'instance')} pass${target.Instances === 1 ? 'es' : ''}.` : `${words(target, 'instance')}.`
     if (target.Hosts) return `${target.Hosts.join(', ')}.`
     if (isFiltered) return 'No instance that your token may see.'

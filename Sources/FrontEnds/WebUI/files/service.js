@@ -5,7 +5,7 @@ import { count, h, many, patch, sign } from './dom.js'
 import { linesOf, says, stateOf, stateOfChecks, words } from './health.js'
 import { changes, moment } from './history.js'
 import { detail } from './instance.js'
-import { answerOf, deciding } from './intentions.js'
+import { answerOf, deciding, peerOf, withPeers } from './intentions.js'
 import { outputs } from './now.js'
 import { pastOf } from './lasthour.js'
 import { datacenter, to, toInstance, toNode, toService } from './places.js'
@@ -52,7 +52,7 @@ export function open(main, signal, { name, section, instance: chosen }) {
 
   function followRules() {
     follow(`connect/intentions/match?by=destination&name=${path}`, value => {
-      rules = value[name] ?? []
+      rules = withPeers(value[name] ?? [])
       askOthers()
       draw()
     }, signal, () => {}, 10)
@@ -173,7 +173,7 @@ export function open(main, signal, { name, section, instance: chosen }) {
       !named.length ? others !== undefined && h('p', {}, others ? 'Every service' : 'No service')
       : h('table', { class: 'rules' }, h('tbody', {},
         named.map(source => h('tr', { key: source },
-          h('td', {}, h('a', { href: toService(source) }, source)), h('td', {}, answer(source)))),
+          h('td', {}, peerOf(source) ? source : h('a', { href: toService(source) }, source)), h('td', {}, answer(source)))),
         others !== undefined && h('tr', { key: '*' }, h('td', {}, 'all others'), h('td', {}, others ? 'yes' : 'no')))))
   }
 

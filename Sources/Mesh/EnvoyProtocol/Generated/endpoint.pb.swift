@@ -58,6 +58,15 @@ public nonisolated struct EnvoyLbEndpoint: Sendable {
 
   public var healthStatus: EnvoyHealthStatus = .unknown
 
+  public var metadata: EnvoyMetadata {
+    get {_metadata ?? EnvoyMetadata()}
+    set {_metadata = newValue}
+  }
+  /// Returns true if `metadata` has been explicitly set.
+  public var hasMetadata: Bool {self._metadata != nil}
+  /// Clears the value of `metadata`. Subsequent reads from it will return its default value.
+  public mutating func clearMetadata() {self._metadata = nil}
+
   public var loadBalancingWeight: SwiftProtobuf.Google_Protobuf_UInt32Value {
     get {_loadBalancingWeight ?? SwiftProtobuf.Google_Protobuf_UInt32Value()}
     set {_loadBalancingWeight = newValue}
@@ -76,6 +85,7 @@ public nonisolated struct EnvoyLbEndpoint: Sendable {
 
   public init() {}
 
+  fileprivate var _metadata: EnvoyMetadata? = nil
   fileprivate var _loadBalancingWeight: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
 }
 
@@ -179,7 +189,7 @@ nonisolated extension EnvoyEndpoint: SwiftProtobuf.Message, SwiftProtobuf._Messa
 
 nonisolated extension EnvoyLbEndpoint: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".LbEndpoint"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}endpoint\0\u{3}health_status\0\u{4}\u{2}load_balancing_weight\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}endpoint\0\u{3}health_status\0\u{1}metadata\0\u{3}load_balancing_weight\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -201,6 +211,7 @@ nonisolated extension EnvoyLbEndpoint: SwiftProtobuf.Message, SwiftProtobuf._Mes
         }
       }()
       case 2: try { try decoder.decodeSingularEnumField(value: &self.healthStatus) }()
+      case 3: try { try decoder.decodeSingularMessageField(value: &self._metadata) }()
       case 4: try { try decoder.decodeSingularMessageField(value: &self._loadBalancingWeight) }()
       default: break
       }
@@ -218,6 +229,9 @@ nonisolated extension EnvoyLbEndpoint: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if self.healthStatus != .unknown {
       try visitor.visitSingularEnumField(value: self.healthStatus, fieldNumber: 2)
     }
+    try { if let v = self._metadata {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
+    } }()
     try { if let v = self._loadBalancingWeight {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
     } }()
@@ -227,6 +241,7 @@ nonisolated extension EnvoyLbEndpoint: SwiftProtobuf.Message, SwiftProtobuf._Mes
   public static func ==(lhs: EnvoyLbEndpoint, rhs: EnvoyLbEndpoint) -> Bool {
     if lhs.hostIdentifier != rhs.hostIdentifier {return false}
     if lhs.healthStatus != rhs.healthStatus {return false}
+    if lhs._metadata != rhs._metadata {return false}
     if lhs._loadBalancingWeight != rhs._loadBalancingWeight {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

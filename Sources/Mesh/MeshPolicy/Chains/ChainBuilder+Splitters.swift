@@ -35,7 +35,8 @@ extension ChainBuilder {
         if other != service, leg.subset.isEmpty, let inner = try self.splitter(of: other, depth: depth + 1) {
             return inner
         }
-        return .resolver(try self.resolve(Place(service: other, subset: leg.subset, datacenter: self.view.datacenter)))
+        return .resolver(
+            try self.resolve(Location(service: other, subset: leg.subset, datacenter: self.view.datacenter)))
     }
 
     // MARK: - Circles

@@ -81,6 +81,10 @@ struct ChainBuilder {
 
     private mutating func start() throws(ChainError) -> NodeName {
         let service = self.spelled(self.service)
+        if let peer = self.view.peer {
+            self.protocolText = self.view.protocol
+            return .resolver(try self.resolve(service, at: peer, by: ResolverEntry(), isSpare: false))
+        }
         guard let router = self.entries.router(of: service) else { return try self.next(service, subset: "") }
         if self.leavesOutRoutes {
             self.effects["protocol"] = self.view.protocol
@@ -107,7 +111,7 @@ struct ChainBuilder {
     private mutating func next(_ service: String, subset: String) throws(ChainError) -> NodeName {
         let service = self.spelled(service)
         if subset.isEmpty, let splitter = try self.splitter(of: service, depth: 0) { return splitter }
-        return .resolver(try self.resolve(Place(service: service, subset: subset, datacenter: self.view.datacenter)))
+        return .resolver(try self.resolve(Location(service: service, subset: subset, datacenter: self.view.datacenter)))
     }
 
     // MARK: - Bookkeeping

@@ -6,7 +6,8 @@ extension DiscoveryChain {
         guard case .resolver(let id) = self.start, case .resolver(let resolver) = self.nodes[self.start] else {
             return false
         }
-        return resolver.isDefault && self.targets[id]?.service.asciiLowercased == self.service.asciiLowercased
+        guard let target = self.targets[id], target.peer == nil else { return false }
+        return resolver.isDefault && target.service.asciiLowercased == self.service.asciiLowercased
     }
 
     /// The legs of a splitter share one way of hashing: the first that one of them has. Nil if none has any.

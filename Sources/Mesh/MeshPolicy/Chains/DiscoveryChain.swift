@@ -1,3 +1,4 @@
+import Registry
 import Units
 
 /// How traffic to one service finds its instances (Consul: discovery chain). The config entries `service-router`,
@@ -81,6 +82,7 @@ public struct DiscoveryChain: Sendable, Equatable {
         public var service: String
         /// Empty for all instances.
         public var subset: String
+        /// `Place.of(peer:)` for the service of a peer.
         public var datacenter: String
         /// An expression that the instances must fit (Consul: filter). Empty for all instances.
         public var filter: String
@@ -97,6 +99,7 @@ public struct DiscoveryChain: Sendable, Equatable {
         /// The mode of `PrioritizeByLocality`: `failover`, `none` or "".
         public var localityMode: String
 
+        public var peer: String? { Place.peer(of: self.datacenter) }
         public var prefersNearby: Bool { self.localityMode == "failover" }
     }
 }
@@ -110,6 +113,8 @@ public struct ChainView: Sendable, Equatable {
     /// Replaces the timeout of all resolvers.
     public var connectTimeout: Nanoseconds?
     public var meshGatewayMode: String?
+    /// The service is this peer's, so no entry of its name applies.
+    public var peer: String?
 
     public init(datacenter: String, trustDomain: String) {
         self.datacenter = datacenter

@@ -41,9 +41,9 @@ extension Registry {
         }
         for entry in self.configEntries(.serviceResolver).value {
             let resolver = ResolverEntry(entry.fields)
-            guard let timeout = resolver.requestTimeout else { continue }
+            guard let timeout = resolver.requestTimeout, resolver.redirect?.peer == nil else { continue }
             include([entry.name], request: timeout)
-            for spare in resolver.failover.values.joined() where !spare.service.isEmpty {
+            for spare in resolver.failover.values.joined() where !spare.service.isEmpty && spare.peer == nil {
                 include([self.endOfRedirects(from: spare.service)], request: timeout)
             }
         }
@@ -61,10 +61,10 @@ extension Registry {
     private func endOfRedirects(from start: String) -> String {
         var (service, passed) = (start, Set<String>())
         while passed.insert(service.asciiLowercased).inserted,
-            let next = self.configEntry(.serviceResolver, service).value?.fields.object("Redirect").text("Service"),
-            !next.isEmpty
+            let next = self.configEntry(.serviceResolver, service).value?.fields.object("Redirect"),
+            next.has("Service"), next.peer == nil
         {
-            service = next
+            service = next.text("Service")
         }
         return service
     }
@@ -80,8 +80,13 @@ extension DiscoveryChain {
         switch self.nodes[name] {
         case .router(let routes)?: routes.last.map { self.services(behind: $0.next) } ?? []
         case .splitter(let splits)?: splits.flatMap { self.services(behind: $0.next) }
-        case .resolver(let resolver)?: ([resolver.target] + resolver.failover).compactMap { self.targets[$0]?.service }
+        case .resolver(let resolver)?: ([resolver.target] + resolver.failover).compactMap { self.localService($0) }
         case nil: []
         }
+    }
+
+    private func localService(_ id: String) -> String? {
+        guard let target = self.targets[id], target.peer == nil else { return nil }
+        return target.service
     }
 }

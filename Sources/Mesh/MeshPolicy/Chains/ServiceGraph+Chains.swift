@@ -70,12 +70,15 @@ extension ServiceGraph {
 }
 
 extension ConfigEntry {
-    /// The other services to which a router, splitter or resolver leads.
+    /// The other services of this mesh to which a router, splitter or resolver leads.
     public var chainedServices: Set<String> {
-        let places =
-            self.fields.list("Routes").map { $0.object("Destination") } + self.fields.list("Splits")
+        let local: [EntryFields] = self.chainedTargets.filter { $0.peer == nil }
+        return Set(local.map { $0.text("Service") }.filter { !$0.isEmpty })
+    }
+
+    var chainedTargets: [EntryFields] {
+        self.fields.list("Routes").map { $0.object("Destination") } + self.fields.list("Splits")
             + [self.fields.object("Redirect")]
             + self.fields.entries("Failover").flatMap { [$0.fields] + $0.fields.list("Targets") }
-        return Set(places.map { $0.text("Service") }.filter { !$0.isEmpty })
     }
 }

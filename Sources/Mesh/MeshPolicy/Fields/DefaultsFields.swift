@@ -60,7 +60,7 @@ extension ConfigEntry.Kind {
 
     /// An ingress gateway has its own limits and health checks for each service.
     private static let upstream: [EntryField] = [
-        EntryField.text("Peer").checked(.noPeers),
+        EntryField.text("Peer").checked(.peerName),
         EntryField.text("EnvoyListenerJSON", "EnvoyClusterJSON").checked(.noReplacementByText),
         EntryField.text("Protocol"),
         EntryField.integers("ConnectTimeoutMs").checked(.notNegative),
@@ -113,6 +113,9 @@ extension EntryChecks {
                 "RateLimits.InstanceLevel.Routes[\(place)]",
                 "exactly one of PathExact, PathPrefix and PathRegex must be set")
         }
+        self.demand(
+            fields.object("UpstreamConfig").object("Defaults").peer == nil, "UpstreamConfig.Defaults.Peer",
+            "must be empty: it is for all")
         self.outsideAddresses(fields.object("Destination").texts("Addresses"))
     }
 
@@ -182,7 +185,7 @@ extension UnusedSettings {
             self.spoken(upstream, at: path + ".")
             self.note(name == Intention.anyone, path, "settings for all upstreams belong into UpstreamConfig.Defaults")
             self.note(
-                overrides[(place + 1)...].contains { $0.text("Name").asciiLowercased == name }, path,
+                overrides[(place + 1)...].contains { $0.nameAndPeer == upstream.nameAndPeer }, path,
                 "a later one has the same Name")
         }
         if fields.text("Protocol") == ServiceProtocol.tcp.rawValue {

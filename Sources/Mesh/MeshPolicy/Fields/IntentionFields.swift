@@ -9,7 +9,7 @@ extension ConfigEntry.Kind {
 
     private static let source: [EntryField] = [
         EntryField.text("Name").always.checked(.required, .wholeWildcard),
-        EntryField.text("Peer").checked(.noPeers),
+        EntryField.text("Peer").checked(.peerName),
         EntryField.text("Action"),
         EntryField.list("Permissions", EntryField.text("Action").always.checked(.action), requests, jwt),
         EntryField.integers("Precedence").always,
@@ -74,7 +74,9 @@ extension EntryChecks {
         for (place, source) in fields.list("Sources").enumerated() {
             let path = "Sources[\(place)]."
             let name = source.text("Name")
-            self.demand(names.insert(name.asciiLowercased).inserted, path + "Name", "\(quote(name)) is there twice")
+            self.demand(names.insert(source.nameAndPeer).inserted, path + "Name", "\(quote(name)) is there twice")
+            // A client that edits by id may not know `SourcePeer`, and would make the source a local one.
+            self.demand(source.peer == nil || !source.has("LegacyID"), path + "LegacyID", "cannot be set with Peer")
             self.rule(of: source, destination, at: path)
         }
     }

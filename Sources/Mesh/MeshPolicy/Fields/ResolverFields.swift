@@ -10,7 +10,7 @@ extension ConfigEntry.Kind {
         EntryField.map("Subsets", EntryField.text("Filter"), EntryField.flags("OnlyPassing")),
         EntryField.object(
             "Redirect", EntryField.text("Service", "ServiceSubset", "Datacenter"),
-            EntryField.text("Peer").checked(.noPeers)
+            EntryField.text("Peer").checked(.peerName)
         ).keptEmpty,
         EntryField.map(
             "Failover", EntryField.text("Service", "ServiceSubset"), EntryField.texts("Datacenters"),
@@ -78,12 +78,17 @@ extension EntryChecks {
 
     // MARK: - Other targets
 
+    private static let notAtPeers: [String] = ["ServiceSubset", "Datacenter"]
+
     private mutating func redirect(_ fields: EntryFields, _ subsets: Set<String>) {
         guard fields.has("Redirect") else { return }
         let redirect = fields.object("Redirect")
         let (service, subset) = (redirect.text("Service"), redirect.text("ServiceSubset"))
         self.demand(fields.object("Failover").isEmpty, "", "Redirect and Failover cannot both be set")
         self.demand(!redirect.isEmpty, "", "Redirect is empty")
+        for name in Self.notAtPeers where redirect.has("Peer") {
+            self.demand(!redirect.has(name), "", "Redirect.Peer cannot be set with Redirect.\(name)")
+        }
         self.demand(
             subset.isEmpty || !service.isEmpty, "", "Redirect.ServiceSubset defined without Redirect.Service")
         self.demand(
@@ -110,7 +115,10 @@ extension EntryChecks {
         for (place, target) in targets.enumerated() {
             let path = "\(path).Targets[\(place)]"
             self.demand(!target.isEmpty, "", path + " is empty")
-            self.check(.noPeers, "Peer", of: target, at: path + ".")
+            self.check(.peerName, "Peer", of: target, at: path + ".")
+            for name in Self.notAtPeers where target.has("Peer") {
+                self.demand(!target.has(name), path, "Peer cannot be set with \(name)")
+            }
             self.spare(target, subsets, of: service, at: path)
         }
         let policy = fields.object("Policy")
@@ -197,6 +205,10 @@ extension EntryChecks {
 
 extension UnusedSettings {
     mutating func resolver(_ fields: EntryFields) {
+        if fields.object("Redirect").has("Peer") {
+            return self.note(
+                ["DefaultSubset", "Subsets", "PrioritizeByLocality"], of: fields, "the peer chooses the instance")
+        }
         let target = fields.object("Redirect").text("Service").asciiLowercased
         if target.isEmpty || target == fields.text("Name").asciiLowercased { return }
         self.note(

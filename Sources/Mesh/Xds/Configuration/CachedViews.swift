@@ -52,10 +52,12 @@ public struct CachedViews: Codable, Sendable {
     var queries: [QueryCall: QueryResult]?
     /// By proxy. Nil if an older version has saved the state.
     private(set) var chains: [String: HeldChains]?
-    /// The topics of each linked datacenter. Nil without links.
+    /// The topics of each linked datacenter and peer, by place. Nil without any.
     var far: [String: CachedViews]?
     /// True for a linked datacenter that no longer confirmed its mesh gateways.
     var isSilent: Bool?
+    /// The sidecars that have had exports. Nil for none.
+    var peerCallees: Set<String>?
     /// The topics and chains that were too large.
     public private(set) var omitted: [String]?
 
@@ -110,6 +112,12 @@ public struct CachedViews: Codable, Sendable {
     /// Copies the topic's encoded rows from another value.
     mutating func keep(_ topic: ViewTopic, from other: CachedViews) {
         self.views += other.views.filter { $0.isOf(topic) }
+    }
+
+    /// Copies all topics from another value, and the names of those that were too large.
+    mutating func keepAll(from other: CachedViews) {
+        self.views += other.views
+        if let omitted = other.omitted { self.omitted = (self.omitted ?? []) + omitted }
     }
 
     /// Copies all topics from another value that this one does not have.

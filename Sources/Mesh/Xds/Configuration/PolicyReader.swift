@@ -10,6 +10,7 @@ final class PolicyReader: Sendable {
         var builder: DiscoveryChains
         var chains: [String: Result<DiscoveryChain, ChainError>] = [:]
         var rules: [String: DestinationRules] = [:]
+        var peerRules: [String: DestinationRules] = [:]
         var settings: [String: ServiceSettings] = [:]
         var timeouts: [String: RouteTimeouts]?
     }
@@ -33,6 +34,11 @@ final class PolicyReader: Sendable {
 
     func rules(toward service: String) -> DestinationRules {
         self.known(service, \.rules) { _ in self.registry.rules(toward: service, fallback: self.fallback).value }
+    }
+
+    func rules(toward service: String, fromPeer peer: String) -> DestinationRules {
+        self.known("\(peer)/\(service)", \.peerRules) { _ in self.registry.rules(toward: service, fromPeer: peer).value
+        }
     }
 
     func routeTimeouts(toward service: String) -> RouteTimeouts {

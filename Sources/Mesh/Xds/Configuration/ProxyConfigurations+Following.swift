@@ -22,7 +22,7 @@ extension ProxyConfigurations {
             Task { await self.followRegistrations() },
             Task { await self.follow(.meshPolicy) { state in await self.pass { $0.update(policy: state) } } },
             Task { await self.followRoots() }, Task { await self.settle() }, Task { await self.followRights() },
-            Task { await self.endIdleSeries() },
+            Task { await self.endIdleSeries() }, Task { await self.followPeers() },
         ]
         self.saving = Task { await self.keepSaving() }
     }
@@ -82,6 +82,14 @@ extension ProxyConfigurations {
             // busy loop.
             try? await Task.sleep(for: .milliseconds(10))
         }
+    }
+
+    /// Nothing announces the first peer.
+    private func followPeers() async {
+        while !self.core.peers.exist, self.world.cluster.peerNames.isEmpty {
+            do { try await Task.sleep(for: .seconds(1)) } catch { return }
+        }
+        await self.follow(.meshPeers) { state in await self.pass { $0.update(peers: state) } }
     }
 
     /// A revoked token ends its streams after this time at most. The rights themselves are known here, so this costs little.

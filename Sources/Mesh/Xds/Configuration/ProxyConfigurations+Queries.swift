@@ -103,6 +103,11 @@ extension QueryAnswer {
             self.lacksFailover = true
             return
         }
+        if body["PeerName"]?.text?.isEmpty == false {
+            self.result = QueryResult()
+            self.problem = "a query upstream can't reach a peer: use DestinationPeer"
+            return
+        }
         let datacenter: String = body["Datacenter"]?.text ?? ""
         let isFar: Bool = !datacenter.isEmpty && !sameName(datacenter, home)
         let all: [QueryResult.Instance] = (body["Nodes"]?.elements ?? []).compactMap { .init($0.fields, isFar: isFar) }

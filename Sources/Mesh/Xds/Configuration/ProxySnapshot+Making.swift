@@ -10,6 +10,11 @@ public struct MeshFacts: Sendable, Equatable {
     public var datacenter: String
     /// The other datacenters to which there is a link.
     public var linked: Set<String> = []
+    /// The peers with a mesh, by name.
+    public var peers: [String: PeerBundle] = [:]
+    public var exported: ExportedServices = .init(nil)
+    /// What the services of peers speak.
+    var importedProtocols: [ServiceIdentity: ServiceProtocol] = [:]
     /// Applies if no intention matches the source.
     public var fallback: Intention.Action
     /// True if this node advertises an IPv6 address.
@@ -82,9 +87,10 @@ extension ProxySnapshot {
                 identity: identity, registration: registration, settings: settings, role: .api(gateway?.ports ?? []),
                 upstreams: upstreams)
         case .meshGateway:
+            let mode: MeshGatewayMode = registration.meshGatewayMode ?? settings.meshGatewayMode
             self.init(
                 identity: identity, registration: registration, settings: settings,
-                role: .mesh(MeshGateway(settings, registry, facts)), upstreams: [])
+                role: .mesh(MeshGateway(settings, mode: mode, registry, facts)), upstreams: [])
         case .terminatingGateway:
             let services = registry.terminatingGateway(registration.service).value.map {
                 ExternalService.all(behind: $0, among: facts.services, registry, facts)
@@ -94,18 +100,20 @@ extension ProxySnapshot {
                 role: .terminating(services ?? []), upstreams: [])
         }
         self.isOnIPv6 = facts.isOnIPv6
+        self.addExports(reader, facts)
         self.route(reader, facts, after: last)
         self.upstreams += registration.upstreams.filter(\.isQuery).map { Upstream(query: $0, settings, facts) }
         self.noteIgnoredZones(facts)
         self.completeSettings(reader, facts)
-        self.issuers = registry.tokenProviders(self.tokenProviders).map { provider in
+        let providers: Set<String> = self.exports.reduce(self.tokenProviders) { $0.union($1.rules.tokenProviders) }
+        self.issuers = registry.tokenProviders(providers).map { provider in
             var keys = facts.tokenKeys[provider.keys]
             if case .written(let text) = provider.keys { keys = text }
             // Until the first answer from a new place, the old keys count.
             let known = last?.issuers.first { sameName($0.provider.name, provider.name) }
             return TokenIssuer(provider: provider, keys: keys ?? known?.keys ?? "")
         }
-        self.noteMissingIssuers(self.tokenProviders)
+        self.noteMissingIssuers(providers)
     }
 
     private mutating func noteIgnoredZones(_ facts: MeshFacts) {
@@ -139,7 +147,7 @@ extension ProxySnapshot {
     private mutating func route(_ reader: PolicyReader, _ facts: MeshFacts, after last: ProxySnapshot?) {
         for position in self.upstreams.indices {
             let upstream = self.upstreams[position]
-            if facts.hides(upstream.service) { continue }
+            if facts.hides(upstream.service), upstream.identity.peer == nil { continue }
             do throws(ChainError) {
                 let routing: UpstreamRouting? = try upstream.routing(reader, facts)
                 self.upstreams[position].routing =
@@ -151,6 +159,7 @@ extension ProxySnapshot {
                 if !self.problems.contains(problem) { self.problems.append(problem) }
                 guard var kept = last?.upstreams.first(where: { $0.cluster == upstream.cluster }) else { continue }
                 kept.bind = upstream.bind
+                kept.routing?.setPeers(facts)
                 self.upstreams[position] = kept
             }
         }
@@ -178,7 +187,8 @@ extension MeshFacts {
     func hides(_ service: String) -> Bool { !self.hidden.isEmpty && self.hidden.contains(service.asciiLowercased) }
 
     func reaches(_ datacenter: String) -> Bool {
-        sameName(datacenter, self.datacenter) || self.linked.contains(datacenter.asciiLowercased)
+        if let peer = Place.peer(of: datacenter) { return self.peers[peer] != nil }
+        return sameName(datacenter, self.datacenter) || self.linked.contains(datacenter.asciiLowercased)
     }
 
     func identity(_ service: String, in datacenter: String = "") -> ServiceIdentity {
@@ -201,12 +211,16 @@ extension ProxySnapshot.Upstream {
     fileprivate init(
         _ upstream: ProxyRegistration.Upstream, _ own: ServiceSettings, _ reader: PolicyReader, _ facts: MeshFacts
     ) {
-        let target = facts.hides(upstream.service) ? ServiceSettings() : reader.settings(of: upstream.service)
-        var settings = own.upstream(upstream.service)
+        let place: String = upstream.peer.map { Place.of(peer: $0) } ?? upstream.datacenter
+        let identity: ServiceIdentity = facts.identity(upstream.service, in: place)
+        let hasEntries: Bool = upstream.peer == nil && !facts.hides(upstream.service)
+        var target: ServiceSettings = hasEntries ? reader.settings(of: upstream.service) : ServiceSettings()
+        if let imported = facts.importedProtocols[identity] { target.protocol = imported }
+        var settings = own.upstream(upstream.service, peer: upstream.peer)
         settings.apply(upstream.config)
         settings.meshGatewayMode = upstream.meshGatewayMode ?? settings.meshGatewayMode
         self.init(
-            service: upstream.service, identity: facts.identity(upstream.service, in: upstream.datacenter),
+            service: upstream.service, identity: identity,
             protocol: settings.protocol ?? target.protocol, settings: settings,
             requestTimeout: target.localRequestTimeout, idleTimeout: target.localIdleTimeout, bind: upstream.bind)
         if !upstream.port.isEmpty { self.select(port: upstream.port) }
@@ -268,7 +282,7 @@ extension UpstreamRouting {
 extension ProxySnapshot.Upstream {
     /// Nil if everything goes to the service's own instances.
     fileprivate func routing(_ reader: PolicyReader, _ facts: MeshFacts) throws(ChainError) -> UpstreamRouting? {
-        if !self.port.isEmpty { return nil }
+        if !self.port.isEmpty || self.identity.peer != nil { return nil }
         if !self.address.isEmpty {
             var service = self
             service.address = ""

@@ -40,6 +40,10 @@ extension ProxyCore {
         var snapshot = proxy.visibility.snapshot(facts) {
             ProxySnapshot(registration, reader, $0, after: proxy.snapshot)
         }
+        if registration.kind == .sidecar, !snapshot.exports.isEmpty, self.peers.callees.insert(id).inserted {
+            self.work.isUnsaved = true
+        }
+        snapshot.readsServerNames = self.peers.callees.contains(id)
         if self.gates.mark(&snapshot, of: id) { self.work.isUnsaved = true }
         if snapshot == proxy.snapshot { return self.clear(.encoding(id)) }
         for problem in snapshot.problems where self.problems.reported.insert(problem).inserted { self.log([problem]) }
@@ -95,6 +99,7 @@ extension ProxyCore {
         facts.tokenKeys = self.secrets.tokenKeys
         facts.isOnIPv6 = self.isOnIPv6
         facts.linked = self.datacenters
+        (facts.peers, facts.exported) = (self.peers.bundles, self.peers.exported)
         for call in self.proxies[id]?.queries ?? [] {
             guard let result = self.queryResults[call], let service = result.service else { continue }
             let found: ServiceIdentity = facts.identity(service, in: result.datacenter ?? "")
@@ -104,6 +109,9 @@ extension ProxyCore {
             guard let reach = self.reach(of: cluster, for: proxy) else { continue }
             facts.serverNames[cluster] = reach.serverName
             facts.ejectedPercents[cluster] = reach.ejectedPercent
+            if let spoken = reach.importedProtocol, let target = proxy.clusters[cluster]?.first {
+                facts.importedProtocols[target.service] = spoken
+            }
             if !reach.hosts.isEmpty { facts.hosts[cluster] = reach.hosts }
         }
         switch registration.kind {
@@ -144,6 +152,7 @@ extension ProxyCore {
             if let none = try? EncodedResource.endpoints(of: cluster, []) { resources.insert(.endpoint, none) }
         }
         if let roots = self.secrets.roots { resources.insert(.secret, roots) }
+        for roots in self.peerRoots(for: parts.snapshot) { resources.insert(.secret, roots) }
         if let leaf = self.secrets.leaves[proxy.registration.service] { resources.insert(.secret, leaf.own) }
         for service in parts.snapshot.represented {
             if let leaf = self.secrets.leaves[service] { resources.insert(.secret, leaf.gateways) }
@@ -163,7 +172,9 @@ extension ProxyCore {
         if proxy.queries.contains(where: { self.queryResults[$0] == nil }) { return true }
         if proxy.registration.kind == .meshGateway { return proxy.clusters.keys.contains(where: self.awaitsPortNames) }
         return proxy.clusters.contains { name, targets in
-            (targets.count > 1 || targets.contains { $0.isOutside || $0.externalName != nil })
+            // The rows of a peer tell the protocol of the listener.
+            if targets.count == 1, targets[0].bundle != nil { return self.catalog.destinations[name]?.reach == nil }
+            return (targets.count > 1 || targets.contains { $0.isOutside || $0.externalName != nil })
                 && self.catalog.destinations[name]?.reach == nil && !self.awaitsFarInstances(name)
         }
     }

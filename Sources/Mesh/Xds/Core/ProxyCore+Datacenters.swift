@@ -1,4 +1,5 @@
 import ClusterAPI
+import JSON
 import MeshPolicy
 import Registry
 
@@ -12,6 +13,8 @@ extension ProxyCore {
         var registry: Registry?
         /// Nil until the first attempt to get the rows has ended.
         var instances: [CatalogService.Instance]?
+        /// The protocol of a peer's mesh service. Nil without rows.
+        var spoken: ServiceProtocol?
     }
 
     /// Adds linked datacenters. A missing name removes nothing, because a node that starts knows none.
@@ -44,14 +47,19 @@ extension ProxyCore {
         sameName(target.service.datacenter, self.identity.datacenter) ? nil : target.service.datacenter
     }
 
-    /// Empty unless the target is in a linked datacenter.
+    func hasWay(to target: MeshCluster.Target) -> Bool {
+        target.bundle != nil || self.datacenters.contains(target.service.datacenter)
+    }
+
+    /// Empty unless the target is in a linked datacenter, or at a known peer.
     func farTopics(of target: MeshCluster.Target) -> [ViewTopic] {
-        guard let datacenter = self.farDatacenter(of: target), self.datacenters.contains(datacenter) else { return [] }
+        guard let datacenter = self.farDatacenter(of: target), self.hasWay(to: target) else { return [] }
         if target.relay == .datacenter { return [] }
         let service: String = target.service.service
         var topics: [ViewTopic] = [.meshService(named: service)]
         // A terminating gateway counts only while an instance behind it is healthy.
-        if self.policy.gateways.contains(where: { $0.link(to: service, isInMesh: false) != nil }) {
+        if target.bundle == nil, self.policy.gateways.contains(where: { $0.link(to: service, isInMesh: false) != nil })
+        {
             topics.append(.service(named: service))
         }
         return topics.map { $0.at(datacenter) }
@@ -92,8 +100,15 @@ extension ProxyCore {
                 registry.health(ofService: name).value.filter { $0.service.kind.isEmpty && !$0.service.isMeshNative }
             }
         let isFar: Bool = topic.datacenter != nil
-        self.catalog.far[topic] = FarView(
-            registry: registry, instances: rows.compactMap { CatalogService.Instance($0, isFar: isFar) })
+        let instances: [CatalogService.Instance] = rows.compactMap { CatalogService.Instance($0, isFar: isFar) }
+        self.catalog.far[topic] = FarView(registry: registry, instances: instances)
+        if Place.peer(of: topic.datacenter) != nil, let row = rows.first {
+            let own: String = self.identity.advertiseAddress
+            self.catalog.far[topic]?.instances = instances.compactMap { $0.imported(at: own) }
+            let block: JSONValue? = try? JSONValue.parse(row.service.proxyJSON)
+            let text: String = block?.fields["Config"]?.fields["protocol"]?.text ?? ""
+            self.catalog.far[topic]?.spoken = ServiceProtocol(rawValue: text) ?? .tcp
+        }
         self.reportHostNames(
             among: rows.map { $0.translated(if: isFar) }, of: name.isEmpty ? rows.first?.service.name ?? "" : name,
             as: .farInstances(topic))
@@ -101,7 +116,10 @@ extension ProxyCore {
 
     func keepFarViews(in views: inout CachedViews) {
         if let registry = self.catalog.far[.meshGateways]?.registry { views.keep(registry, of: .meshGateways) }
-        for name in self.datacenters.sorted() {
+        var places: Set<String> = self.datacenters.union(self.peers.bundles.keys.map { Place.of(peer: $0) })
+        // The bundles are read once the trust domain is known.
+        if self.secrets.trustDomain == nil { places.formUnion((self.saved.far ?? [:]).keys) }
+        for name in places.sorted() {
             var kept = CachedViews()
             if self.catalog.silent.contains(name) { kept.isSilent = true }
             for (topic, view) in self.catalog.far where topic.datacenter == name {

@@ -39,6 +39,8 @@ struct Reach: Sendable {
     /// The problems that come from the proxy's token.
     var problems: Set<ProxySnapshot.Problem>
     var ejectedPercent: UInt32?
+    /// The last known protocol of the first target, if that is at a peer.
+    var importedProtocol: ServiceProtocol?
     /// The instances of each target. Empty unless their order depends on the proxy's locality.
     var groups: [Group] = []
     /// The endpoints that were encoded from `groups`. The proxies of one zone share them.
@@ -68,7 +70,7 @@ struct Reach: Sendable {
     /// True if the cluster itself changes.
     func hasOtherSettings(than other: Self?) -> Bool {
         self.hosts != other?.hosts ?? [] || self.serverName != other?.serverName
-            || self.ejectedPercent != other?.ejectedPercent
+            || self.ejectedPercent != other?.ejectedPercent || self.importedProtocol != other?.importedProtocol
     }
 
     func hasOtherEndpoints(than other: Self?) -> Bool {
@@ -190,6 +192,8 @@ extension ProxyCore {
         else {
             return nil
         }
+        // Any endpoint could be the mesh gateway itself.
+        if destination.targets.first?.relay == .service, self.catalog.far[.meshGateways]?.registry == nil { return nil }
         var instances: [CatalogService.Instance] = []
         for name in names {
             guard let known = self.catalog.services[name]?.instances else { return nil }
@@ -237,6 +241,8 @@ extension ProxyCore {
                 endpoints: endpoints, hosts: hosts, serverName: serverName,
                 active: isWritten ? 0 : lists.firstIndex { !$0.isEmpty }, problems: problems,
                 ejectedPercent: ProxyDefaults.ejectedPercent(among: lists, after: last?.ejectedPercent))
+            reach.importedProtocol =
+                destination.targets.first.flatMap { self.importedView(of: $0)?.spoken } ?? last?.importedProtocol
             if !isWritten, hosts.isEmpty, destination.targets.contains(where: \.prefersNearby) {
                 reach.groups = zip(lists, destination.targets).map {
                     .init(instances: $0, prefersNearby: $1.prefersNearby)

@@ -30,6 +30,7 @@ extension ProxyCore {
         case callable(String)
         case leaf(String)
         case roots
+        case peerRoots
         case policy
         case entry(ConfigEntry.Kind)
         case certificate(CertificateReference)
@@ -85,7 +86,7 @@ extension ProxyCore {
         case .registration(let other), .encoding(let other), .relayed(let other): other == id
         case .callable(let service): proxy.registration.service == service && proxy.snapshot?.redirected != nil
         case .leaf(let service): self.needs.users(of: .source(.leaf(service))).contains(id)
-        case .roots, .policy, .entry: true
+        case .roots, .peerRoots, .policy, .entry: true
         case .query(let call): proxy.queries.contains(call)
         case .certificate(let reference): self.needs.users(of: .certificate(reference)).contains(id)
         case .tokenKeys(let source): self.needs.users(of: .source(.tokenKeys(source))).contains(id)
@@ -117,7 +118,8 @@ extension ProxyCore {
         for topic in proxy.clusters.keys.flatMap(self.catalog.farTopics.of) {
             guard let error = self.problems.views[topic] else { continue }
             let datacenter: String = topic.datacenter ?? self.identity.datacenter
-            reasons.append("the agent does not get \(topic.local.text) from the datacenter \(datacenter): \(error)")
+            let place: String = Place.peer(of: datacenter).map { "peer \($0)" } ?? "datacenter \(datacenter)"
+            reasons.append("the agent does not get \(topic.local.text) from the \(place): \(error)")
         }
         if self.secrets.trustDomain == nil {
             reasons.append(

@@ -19,8 +19,11 @@ extension ProxyCore {
         (self.saved, self.gates.all, self.secrets.tokenKeys) = (views, views.gates ?? [:], views.tokenKeys)
         self.secrets.unclaimedKeys = Set(self.secrets.tokenKeys.keys)
         self.chains = views.chains ?? [:]
-        self.datacenters = Set((views.far ?? [:]).keys)
-        self.catalog.silent = self.datacenters.filter { views.far?[$0]?.isSilent == true }
+        let places: Set<String> = Set((views.far ?? [:]).keys)
+        self.datacenters = places.filter { Place.peer(of: $0) == nil }
+        self.catalog.silent = places.filter { views.far?[$0]?.isSilent == true }
+        self.peers.callees = views.peerCallees ?? []
+        if let registry = views[.meshPeers] { self.setPeers(registry) }
     }
 
     /// The catalog alone counts from the next state of each topic on.
@@ -28,6 +31,7 @@ extension ProxyCore {
         self.isSettling = false
         for id in self.gates.all.keys where !self.isRegistered(id) { self.gates.forget(id) }
         self.chains = self.chains.filter { self.isRegistered($0.key) }
+        self.peers.callees = self.peers.callees.filter { self.isRegistered($0) }
     }
 
     /// The ids of the services with a critical check. The catalog need not show them as healthy. Nil stands for all.
@@ -75,6 +79,8 @@ extension ProxyCore {
         views.gates = self.gates.all.filter { self.isSettling || self.isRegistered($0.key) }
         views.keep(self.chains)
         self.keepFarViews(in: &views)
+        if let rows = self.peers.rows { views.keepAll(from: rows) }
+        if !self.peers.callees.isEmpty { views.peerCallees = self.peers.callees }
         // Proxies may not have connected again yet.
         views.queries = self.queryResults.merging(self.isSettling ? self.saved.queries ?? [:] : [:]) { new, _ in new }
         views.overview = self.catalog.overview ?? (self.isSettling ? self.saved.overview : nil)

@@ -2,6 +2,7 @@ import Certificates
 import ClusterAPI
 import Logging
 import MeshPolicy
+import Registry
 
 // Roots, leaves, the certificates that API gateways show to their clients, and the keys with which proxies check tokens.
 
@@ -36,6 +37,7 @@ extension ProxyCore {
         }
         if self.secrets.trustDomain != roots.trustDomain {
             (self.secrets.trustDomain, self.policy.reader) = (roots.trustDomain, nil)
+            if let registry = self.peers.rows?[.meshPeers] { self.setPeers(registry) }
             self.buildAll()
         }
         return self.finish()

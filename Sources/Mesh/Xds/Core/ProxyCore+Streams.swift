@@ -36,6 +36,7 @@ extension ProxyCore {
             guard let row = self.registrations[id] else {
                 self.gates.forget(id)
                 self.chains[id] = nil
+                self.peers.callees.remove(id)
                 self.remove(id, because: .deregistered(id))
                 continue
             }
@@ -145,6 +146,8 @@ extension ProxyCore {
         for cluster in snapshot.clusters {
             // Envoy counts for a whole cluster. So calls that fail over count for the target that they were meant for.
             guard let target = cluster.targets.first, target.relay == nil else { continue }
+            // A pair has only names, and a service of ours may have the same.
+            if target.service.peer != nil { continue }
             let pair = TrafficPair(
                 source: snapshot.identity.service.asciiLowercased, destination: target.service.service.asciiLowercased,
                 subset: target.subset.asciiLowercased)

@@ -29,6 +29,7 @@ struct CatalogVisibility: Sendable {
         var snapshot = facts.hidden.isEmpty ? whole : make(facts)
         // A server has applied the rights to the result of a query, which may have a token of its own.
         for cluster in snapshot.clusters where !cluster.isOfQuery && cluster.targets.first?.relay == nil {
+            if cluster.targets.first?.service.peer != nil { continue }
             guard let service = cluster.targets.first?.service.service, !self.shows(service: service) else { continue }
             snapshot.hiddenClusters.insert(cluster.name)
             snapshot.problems.append(Self.problem(hiding: service))

@@ -24,6 +24,7 @@ public struct ProxyCore: Sendable {
     var catalog = Catalog()
     /// The other datacenters to which there is a link.
     var datacenters: Set<String> = []
+    var peers: Peers = .init()
     var secrets = Secrets()
     var queryResults: [QueryCall: QueryResult] = [:]
     var gates: GateHistory

@@ -25,7 +25,9 @@ struct AppliedExtension {
         case nil: break
         case .address: self.cluster = "local_" + source.id
         case .upstream(let service):
-            let upstream: ProxySnapshot.Upstream? = proxy.upstreams.first { sameName($0.service, service) }
+            let upstream: ProxySnapshot.Upstream? = proxy.upstreams.first {
+                sameName($0.service, service) && $0.identity.peer == nil
+            }
             let name: String? = upstream?.effectiveRouting.routes.last?.legs.max { $0.weight < $1.weight }?.cluster
             guard let cluster = proxy.clusters.first(where: { $0.name == name }) else {
                 self.problem = "its target \(service) is no upstream of the proxy"

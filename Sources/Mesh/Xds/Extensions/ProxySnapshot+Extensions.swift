@@ -55,7 +55,7 @@ extension ProxySnapshot {
         case .listener, .route:
             self.exposedPaths.contains { path in name.prefix { $0 != ":" } == MeshName.exposedPath(path) }
                 ? nil
-                : name == MeshName.publicListener
+                : name == MeshName.publicListener || name.hasPrefix(MeshName.peerRoutePrefix)
                     || name == MeshName.listener(MeshName.publicListener, self.publicAddress.0, self.publicAddress.1)
         }
     }
@@ -64,6 +64,9 @@ extension ProxySnapshot {
         if patch.services.isEmpty { return true }
         // The names of routes and listeners begin with that of their service, or are that of its cluster.
         let cluster: MeshCluster? = self.clusters.first { $0.name == name }
+        // `Services` names no service of a peer.
+        if cluster?.targets.first?.service.peer != nil { return false }
+        if self.upstreams.contains(where: { $0.identity.peer != nil && $0.listenerName == name }) { return false }
         let service: String = cluster?.targets.first?.service.service ?? String(name.prefix { $0 != ":" })
         return patch.services.contains(service.asciiLowercased)
     }
@@ -92,7 +95,8 @@ extension ProxySnapshot {
             found.append("does not check callers without a certificate: MutualTLSMode is permissive")
         }
         for name in one.isShared ? [] : one.patches.flatMap(\.services) {
-            let called: [String] = self.upstreams.map(\.service) + self.clusters.flatMap(\.identities).map(\.service)
+            var called: [String] = self.upstreams.filter { $0.identity.peer == nil }.map(\.service)
+            called += self.clusters.flatMap(\.identities).filter { $0.peer == nil }.map(\.service)
             if !called.contains(where: { sameName($0, name) }) { found.append("names \(name), which is no upstream") }
         }
         return found
@@ -109,6 +113,16 @@ extension ProxySnapshot {
         }
         if !self.spokenProtocol.isHTTP { return "calls to this service, whose protocol is tcp" }
         return self.registration.localPorts.isEmpty ? nil : "calls to named ports"
+    }
+}
+
+extension ProxySnapshot.Upstream {
+    fileprivate var listenerName: String? {
+        switch self.bind {
+        case .port(let address, let port)?: MeshName.listener(self.service, address, port)
+        case .socket(let path, _)?: MeshName.listener(self.service, socketPath: path)
+        case nil: nil
+        }
     }
 }
 

@@ -10,7 +10,7 @@ public struct MeshGateway: Sendable, Equatable {
     enum Relay: Sendable, Hashable {
         /// To the mesh endpoints of a service in this datacenter.
         case service
-        /// To the mesh gateways of the target's datacenter.
+        /// To the mesh gateways of the target's datacenter or peer.
         case datacenter
     }
 
@@ -18,23 +18,44 @@ public struct MeshGateway: Sendable, Equatable {
     let services: [String]
     /// By service.
     let portNames: [String: Set<String>]
-    /// Each gets the connections that have its server name.
     private(set) var clusters: [MeshCluster] = []
+    private(set) var entrances: [Entrance] = []
 
-    init(_ settings: ServiceSettings, _ registry: Registry, _ facts: MeshFacts) {
+    /// Where the connections with one server name go.
+    struct Entrance: Sendable, Equatable {
+        var serverName: String
+        var cluster: String
+        var statistics: String
+        var maxConnections: Int
+    }
+
+    init(_ settings: ServiceSettings, mode: MeshGatewayMode, _ registry: Registry, _ facts: MeshFacts) {
         (self.services, self.portNames) = (facts.services, facts.portNames)
         for datacenter in facts.linked.sorted() {
             var target = MeshCluster.Target(facts.identity(ServiceInstance.meshGatewayKind, in: datacenter))
             (target.relay, target.gatewayMode) = (.datacenter, .remote)
             let name: String = "\(datacenter).internal.\(facts.trustDomain)".asciiLowercased
-            self.add(target, as: name, serverName: "*." + name, settings.upstreamDefaults)
+            self.add(target, as: name, serverNames: ["*." + name], settings.upstreamDefaults)
+        }
+        // A peer can use this entrance too, and it chooses the endpoints. So the operator must ask for it.
+        for (name, peer) in facts.peers.sorted(by: { $0.key < $1.key }) where mode == .local {
+            var target = MeshCluster.Target(facts.identity(ServiceInstance.meshGatewayKind, in: Place.of(peer: name)))
+            (target.relay, target.gatewayMode, target.bundle) = (.datacenter, .remote, peer)
+            self.add(
+                target, as: "\(name).external.\(facts.trustDomain)", serverNames: ["*." + peer.outboundSuffix],
+                settings.upstreamDefaults)
         }
         var seen: Set<String> = []
         for service in facts.services {
             // Envoy would read `*` as a pattern.
             for (name, target) in Self.targets(of: service, registry, facts)
             where !name.contains("*") && seen.insert(name).inserted {
-                self.add(target, as: MeshName.relayed(name), serverName: name, settings.upstream(service))
+                // Only linked datacenters need this name. It tells anybody that the service exists.
+                var names: [String] = facts.linked.isEmpty ? [] : [name]
+                if target.subset.isEmpty, target.port.isEmpty {
+                    names += facts.importers(of: service).map { $0.inboundName(of: service, in: facts.trustDomain) }
+                }
+                self.add(target, as: MeshName.relayed(name), serverNames: names, settings.upstream(service))
             }
         }
     }
@@ -60,12 +81,20 @@ public struct MeshGateway: Sendable, Equatable {
     }
 
     private mutating func add(
-        _ target: MeshCluster.Target, as name: String, serverName: String, _ written: UpstreamSettings
+        _ target: MeshCluster.Target, as name: String, serverNames: [String], _ written: UpstreamSettings
     ) {
+        guard let serverName = serverNames.first else { return }
+        let statistics: String =
+            target.relay == .datacenter
+            ? "mesh_gateway_remote.default.\(MeshName.place(of: target.service))" : "mesh_gateway_local.default"
+        let limit: Int = written.limits.maxConnections ?? EdgeLimits.relayedConnections
+        self.entrances += serverNames.map {
+            Entrance(serverName: $0, cluster: name, statistics: statistics, maxConnections: limit)
+        }
         var settings: UpstreamSettings = written
         // A second attempt must fit into the 5 s for which the caller waits.
         if settings.connectTimeout == UpstreamSettings().connectTimeout { settings.connectTimeout = .seconds(2) }
-        // Callers have limits of their own, and here all of them come together.
+        // By default only the entrances have limits, so a peer can't use up the connections of others.
         settings.limits.maxConnections = written.limits.maxConnections ?? Int(ProxyDefaults.unlimited)
         settings.limits.maxPendingRequests = written.limits.maxPendingRequests ?? Int(ProxyDefaults.unlimited)
         self.clusters.append(
@@ -79,12 +108,15 @@ extension ProxySnapshot {
         var chains: [EnvoyFilterChain] = []
         for cluster in gateway.clusters {
             set.insert(.cluster, try EncodedResource(cluster.name, try self.plainMessage(cluster)))
-            let far: String? = cluster.targets.first { $0.relay == .datacenter }?.service.datacenter
-            let statistics: String = far.map { "mesh_gateway_remote.default.\($0)" } ?? "mesh_gateway_local.default"
+        }
+        for entrance in gateway.entrances {
             var chain = EnvoyFilterChain()
-            chain.name = cluster.name
-            chain.filterChainMatch.serverNames = [cluster.serverName]
-            chain.filters = [try self.connections(statistics, to: cluster.name)]
+            chain.name = entrance.serverName
+            chain.filterChainMatch.serverNames = [entrance.serverName]
+            chain.filters = [
+                try .limit(connections: entrance.maxConnections),
+                try self.connections(entrance.statistics, to: entrance.cluster),
+            ]
             chains.append(chain)
         }
         for place in places {

@@ -19,6 +19,7 @@ extension ProxyCore {
         for link in self.policy.gateways.flatMap(\.links) {
             present.formUnion(link.isWildcard ? self.servicesOutsideOfMesh : [link.service.asciiLowercased])
         }
+        if facts.linked.isEmpty { present = present.filter { !facts.importers(of: $0).isEmpty } }
         var last: MeshGateway?
         if case .mesh(let gateway)? = proxy.snapshot?.role { last = gateway }
         let shown: [String] = present.filter { proxy.visibility.shows(service: $0) }.sorted()
@@ -58,7 +59,7 @@ extension ProxyCore {
     /// The gateways that matter for a target.
     func gatewayTopics(of target: MeshCluster.Target) -> [ViewTopic] {
         if target.relay == .service { return [.meshGateways] }
-        guard target.gatewayMode != .direct, self.datacenters.contains(target.service.datacenter) else { return [] }
+        guard target.gatewayMode != .direct, self.hasWay(to: target) else { return [] }
         let far: ViewTopic = ViewTopic.meshGateways.at(target.service.datacenter)
         return target.gatewayMode == .local || target.relay == .datacenter ? [.meshGateways, far] : [far]
     }
@@ -84,8 +85,8 @@ extension ProxyCore {
         let targets: [MeshCluster.Target] = self.catalog.destinations[cluster]?.targets ?? []
         if targets.first?.relay == .service, let own = self.ownGatewayPlaces {
             let count: Int = groups[0].own.count + groups[0].gateways.count
-            groups[0].own.removeAll { own.contains($0.place) }
-            groups[0].gateways.removeAll { own.contains($0.place) }
+            groups[0].own.removeAll { own.contains(where: $0.place.leads) }
+            groups[0].gateways.removeAll { own.contains(where: $0.place.leads) }
             if groups[0].own.count + groups[0].gateways.count < count {
                 reasons.append("another proxy is registered at the address and port of a mesh gateway. Deregister it")
             }
@@ -97,10 +98,17 @@ extension ProxyCore {
                 found = self.gateways(relayedTo: target.service.datacenter, &reasons)
             } else if hasInstance {
                 found = self.firstGateways(toward: target, &reasons)
+            } else if let peer = target.bundle, let view = self.importedView(of: target), view.registry != nil,
+                view.spoken == nil
+            {
+                reasons.append(
+                    "\(target.service.service) is not exported by the peer \(peer.name), or has no sidecar or no mesh gateway there"
+                )
             }
             let seen: CatalogVisibility = visibility.at(target.gatewayMode == .local ? nil : target.service.datacenter)
-            groups[position] = ([], found.filter { seen.shows($0.health) }.map(\.instance))
-            if groups[position].gateways.count < found.count {
+            let shown: [MeshInstance] = found.filter { seen.shows($0.health) }.map(\.instance)
+            groups[position] = ([], target.endpoints(at: shown))
+            if shown.count < found.count {
                 let reason: String = "its token lacks permission 'service:read' on them, or 'node:read' on their nodes"
                 hidden.insert(Problem(summary: "a proxy does not get all mesh gateways", reason: reason))
             }
@@ -132,23 +140,49 @@ extension ProxyCore {
     /// A gateway that connects to one of these would start an endless loop. Nil until they are known.
     private var ownGatewayPlaces: [MeshInstance.Place]? {
         guard let rows = self.catalog.far[.meshGateways]?.registry?.meshGateways() else { return nil }
-        return (rows + rows.map { $0.translated(if: true) }).map { row in
-            MeshInstance.Place(
-                address: row.service.address.isEmpty ? row.node.address : row.service.address,
-                port: Int(row.service.port))
+        // The catalog may not have this machine's gateways yet.
+        let here: [MeshInstance.Place] = self.needs.users(of: .portNames).compactMap { id in
+            guard let own = self.proxies[id]?.registration else { return nil }
+            return MeshInstance.Place(
+                address: own.address.isEmpty ? self.identity.advertiseAddress : own.address, port: own.port)
         }
+        let all: [ServiceHealth] = rows + rows.map { $0.translated(if: true) }
+        return here
+            + all.map { row in
+                MeshInstance.Place(
+                    address: row.service.address.isEmpty ? row.node.address : row.service.address,
+                    port: Int(row.service.port))
+            }
     }
 
     /// Two networks may use the same addresses.
     private func gateways(relayedTo datacenter: String, _ reasons: inout [String]) -> [CatalogService.Instance] {
         guard let own = self.ownGatewayPlaces else { return [] }
         let all: [CatalogService.Instance] = self.catalog.far[ViewTopic.meshGateways.at(datacenter)]?.instances ?? []
-        let others: [CatalogService.Instance] = all.filter { !own.contains($0.instance.place) }
+        let others: [CatalogService.Instance] = all.filter { !own.contains(where: $0.instance.place.leads) }
         if others.count < all.count {
             reasons.append(
                 "a mesh gateway of \(datacenter) has the address of one in \(self.identity.datacenter). "
                     + "Register it with its own -wan-address")
         }
-        return others
+        if Place.peer(of: datacenter) == nil || own.allSatisfy(\.staysOnMachine) { return others }
+        return others.filter { !$0.instance.place.staysOnMachine }
     }
+}
+
+extension MeshInstance.Place {
+    fileprivate var staysOnMachine: Bool { IPAddress(unmapping: self.address)?.staysOnMachine == true }
+
+    /// True if a gateway that connects to this place may reach the one that is registered at the other. It may listen at all
+    /// addresses of its machine.
+    fileprivate func leads(to gateway: MeshInstance.Place) -> Bool {
+        guard self.port == gateway.port, let address = IPAddress(unmapping: self.address) else { return false }
+        let own: IPAddress? = IPAddress(unmapping: gateway.address)
+        if address == own || address.bytes.allSatisfy({ $0 == 0 }) { return true }
+        return address.staysOnMachine && own?.staysOnMachine != true
+    }
+}
+
+extension IPAddress {
+    var staysOnMachine: Bool { self.bytes.count == 4 ? self.bytes.first == 127 : self == IPAddress("::1") }
 }

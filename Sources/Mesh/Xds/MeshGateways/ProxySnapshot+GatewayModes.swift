@@ -9,19 +9,22 @@ extension ProxySnapshot {
         upstream.settings.meshGatewayMode ?? self.registration.meshGatewayMode ?? self.settings.upstreamGatewayMode
     }
 
-    /// Gives each target in another datacenter its mode. Nil stands for the upstream's `directRouting`.
+    /// Gives each target in another datacenter or at a peer its mode. Nil stands for the upstream's `directRouting`.
     func addingGateways(
         to written: UpstreamRouting?, of upstream: Upstream, _ reader: PolicyReader, _ facts: MeshFacts
     ) -> UpstreamRouting? {
-        if facts.linked.isEmpty { return written }
+        if facts.linked.isEmpty, facts.peers.isEmpty { return written }
         let before: UpstreamRouting = written ?? upstream.directRouting
         var routing: UpstreamRouting = before
+        routing.setPeers(facts)
         for (position, cluster) in before.clusters.enumerated() {
             for (place, target) in cluster.targets.enumerated()
             where target.externalName == nil && !sameName(target.service.datacenter, facts.datacenter) {
-                let usual: MeshGatewayMode = reader.settings(of: target.service.service).meshGatewayMode
+                let isAtPeer: Bool = target.service.peer != nil
+                // Of our entries, only the proxy-defaults speak of a peer's service.
+                let usual: MeshGatewayMode = reader.settings(of: isAtPeer ? "" : target.service.service).meshGatewayMode
                 let mode: MeshGatewayMode = self.ownGatewayMode(for: upstream) ?? usual
-                routing.clusters[position].targets[place].gatewayMode = mode
+                routing.clusters[position].targets[place].gatewayMode = isAtPeer && mode == .direct ? .remote : mode
                 // All proxies of an agent share the endpoints of one name.
                 if mode != usual { routing.renameCluster(at: position, to: "\(mode.rawValue)~\(cluster.name)") }
             }

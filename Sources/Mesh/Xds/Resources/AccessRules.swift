@@ -7,7 +7,7 @@ import SwiftProtobuf
 
 extension DestinationRules {
     /// The `spiffe://…` identities of everyone in the mesh whose certificate `trustDomain` has signed.
-    private static func anyone(_ trustDomain: String, names: String) -> String {
+    static func anyone(_ trustDomain: String, names: String) -> String {
         "spiffe://\(quotedExpression(trustDomain))/ns/default/dc/[^/]+/svc/\(names)"
     }
 
@@ -82,7 +82,7 @@ extension DestinationRules {
 }
 
 /// A pattern for any of the names, such as `(?:a|b)`.
-private func alternatives(_ names: [String]) -> String {
+func alternatives(_ names: [String]) -> String {
     "(?:" + names.flatMap(ServiceIdentity.spellings).map(quotedExpression).joined(separator: "|") + ")"
 }
 
@@ -96,7 +96,7 @@ extension EnvoyPolicy {
 
 extension EnvoyPrincipal {
     /// Matches the URI in the client's certificate.
-    fileprivate static func named(_ expression: String) -> EnvoyPrincipal {
+    static func named(_ expression: String) -> EnvoyPrincipal {
         var principal = EnvoyPrincipal()
         principal.authenticated.principalName = .regex(expression)
         return principal
@@ -242,9 +242,12 @@ extension EnvoyNetworkRBAC {
 extension ProxySnapshot {
     /// Adds the rules for connections to a service as a resource, and returns the filter that names it: see `ConnectionGate`.
     /// Envoy opens no filter chain without its resource, and closes new connections if that is removed.
-    func gate(of service: String, _ rules: DestinationRules, _ set: inout ResourceSet) throws -> EnvoyFilter {
-        let mark: String = self.gateMarks[service] ?? ConnectionGate(rules, after: nil).mark
-        let content = EnvoyNetworkRBAC(rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: false))
-        return try EnvoyFilter("\(MeshName.gatePrefix)\(service):\(mark)", content, discoveredIn: &set)
+    func gate(of service: String, _ rules: DestinationRules, for export: Export? = nil, _ set: inout ResourceSet) throws
+        -> EnvoyFilter
+    {
+        let name: String = export?.serverName ?? service
+        let mark: String = self.gateMarks[name] ?? ConnectionGate(rules, after: nil).mark
+        let content = EnvoyNetworkRBAC(self.access(by: rules, export, readsRequests: false))
+        return try EnvoyFilter("\(MeshName.gatePrefix)\(name):\(mark)", content, discoveredIn: &set)
     }
 }

@@ -10,6 +10,7 @@ extension ProxySnapshot {
         var cluster = try self.plainMessage(settings)
         cluster.transportSocket = try EnvoyTransportSocket(
             EnvoyUpstreamTlsContext(to: settings, self.settings.mesh.outgoingTLS))
+        cluster.transportSocketMatches = try self.peerSockets(of: settings)
         return cluster
     }
 

@@ -8,6 +8,10 @@ import Units
 enum EdgeLimits {
     static let headersTimeout = Nanoseconds.seconds(30)
     static let connectionIdleTimeout = Nanoseconds.seconds(3600)
+    /// How long a mesh gateway waits for the server name of a connection.
+    static let helloTimeout: Nanoseconds = .seconds(5)
+    /// The connections of one server name at a mesh gateway. So neither one name nor a loop takes all that the bootstrap allows.
+    static let relayedConnections: Int = 10_000
     static let streams: UInt32 = 1024
     /// How many bytes an HTTP/2 client may send ahead, per stream and per connection.
     static let streamWindow: UInt32 = 64 * 1024

@@ -24,41 +24,56 @@ extension ProxySnapshot {
         listener.trafficDirection = .inbound
         listener.keepAlive()
         if self.balancesInbound { listener.connectionBalanceConfig.exactBalance = .init() }
-        var chain = EnvoyFilterChain()
-        chain.transportSocket = try EnvoyTransportSocket(
-            EnvoyDownstreamTlsContext(fromMesh: self.settings.mesh.incomingTLS, protocol: spoken))
-        chain.transportSocketConnectTimeout = Google_Protobuf_Duration(
-            max(
-                self.config("handshake_timeout_ms")?.milliseconds ?? ProxyDefaults.handshakeTimeout,
-                .milliseconds(1)))
-        if spoken.isHTTP {
-            chain.filters =
-                try self.connectionLimit
-                + [
-                    try self.requests(
-                        MeshName.publicListener, route: MeshName.publicListener,
-                        [self.tokenFilter(rules, route: MeshName.publicListener, &set), .closed(), .rateLimits()]
-                    ) { $0.inbound(self) }
-                ]
-            let access: EnvoyRBAC = rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: true)
-            set.insert(.route, try self.inboundRoute(access))
-        } else {
-            chain.filters =
-                [try self.gate(of: self.identity.service, rules, &set)]
-                + (try self.connectionLimit)
-                + [try self.connections(MeshName.publicListener, to: MeshName.localApp)]
-        }
+        let chain: EnvoyFilterChain = try self.inboundChain(rules, for: nil, &set)
         listener.filterChains = [chain]
+        for export in self.exports {
+            listener.filterChains.append(try self.inboundChain(export.rules, for: export, &set))
+        }
+        if self.readsServerNames || !self.exports.isEmpty || !self.registration.localPorts.isEmpty {
+            listener.listenerFilters.append(try .serverNames())
+        }
         let ports = try self.addPorts(rules, like: chain, to: &listener, &set)
         try self.addPlainCallers(to: &listener)
         set.insert(.listener, try EncodedResource(listener.name, listener, clusters: [MeshName.localApp] + ports))
     }
 
-    private func inboundRoute(_ access: EnvoyRBAC) throws -> EncodedResource {
+    /// - Parameter export: nil for the callers of our own mesh.
+    private func inboundChain(_ rules: DestinationRules, for export: Export?, _ set: inout ResourceSet) throws
+        -> EnvoyFilterChain
+    {
+        var chain = EnvoyFilterChain()
+        if let export {
+            chain.name = export.serverName
+            chain.filterChainMatch.serverNames = [export.serverName]
+        }
+        chain.transportSocket = try EnvoyTransportSocket(
+            EnvoyDownstreamTlsContext(
+                fromMesh: self.settings.mesh.incomingTLS, protocol: self.spokenProtocol, peer: export?.peer))
+        chain.transportSocketConnectTimeout = Google_Protobuf_Duration(
+            max(
+                self.config("handshake_timeout_ms")?.milliseconds ?? ProxyDefaults.handshakeTimeout,
+                .milliseconds(1)))
+        chain.filters = try self.connectionLimit
+        guard self.spokenProtocol.isHTTP else {
+            chain.filters.insert(try self.gate(of: self.identity.service, rules, for: export, &set), at: 0)
+            chain.filters.append(try self.connections(MeshName.publicListener, to: MeshName.localApp))
+            return chain
+        }
+        let route: String = export.map { MeshName.peerRoutePrefix + $0.peer.name } ?? MeshName.publicListener
+        let filters: [EnvoyHttpFilter] = try [self.tokenFilter(rules, route: route, &set), .closed(), .rateLimits()]
+        chain.filters.append(
+            try self.requests(MeshName.publicListener, route: route, filters) {
+                $0.inbound(self, isFromPeer: export != nil)
+            })
+        set.insert(.route, try self.inboundRoute(route, self.access(by: rules, export, readsRequests: true)))
+        return chain
+    }
+
+    private func inboundRoute(_ name: String, _ access: EnvoyRBAC) throws -> EncodedResource {
         let timeout = self.registration.milliseconds("local_request_timeout_ms") ?? self.settings.localRequestTimeout
         let idle = self.registration.milliseconds("local_idle_timeout_ms") ?? self.settings.localIdleTimeout
         var route = try EnvoyRouteConfiguration(
-            MeshName.publicListener, to: MeshName.localApp, timeout: self.spokenProtocol.requestTimeout(timeout),
+            name, to: MeshName.localApp, timeout: self.spokenProtocol.requestTimeout(timeout),
             idle: idle)
         try route.admit(access)
         try route.limit(self.settings.rateLimits)
@@ -101,11 +116,7 @@ extension ProxySnapshot {
         get throws {
             let limit =
                 self.registration.config["max_inbound_connections"]?.count ?? self.settings.maxInboundConnections
-            guard limit > 0 else { return [] }
-            var filter = EnvoyConnectionLimit()
-            filter.statPrefix = "inbound_connection_limit"
-            filter.maxConnections = Google_Protobuf_UInt64Value(UInt64(limit))
-            return [try EnvoyFilter("envoy.filters.network.connection_limit", filter)]
+            return limit > 0 ? [try EnvoyFilter.limit(connections: limit)] : []
         }
     }
 
@@ -273,6 +284,16 @@ extension ProxySnapshot {
     }
 }
 
+extension EnvoyFilter {
+    /// Each filter chain counts its own connections.
+    static func limit(connections: Int) throws -> EnvoyFilter {
+        var filter = EnvoyConnectionLimit()
+        filter.statPrefix = "inbound_connection_limit"
+        filter.maxConnections = Google_Protobuf_UInt64Value(UInt64(max(1, connections)))
+        return try EnvoyFilter("envoy.filters.network.connection_limit", filter)
+    }
+}
+
 extension EnvoyHttpConnectionManager {
     /// Normalizes paths. Otherwise another spelling (`/v1/../secret`) could bypass the rules.
     mutating func normalize(_ normalization: RequestNormalization) {
@@ -294,13 +315,14 @@ extension EnvoyHttpConnectionManager {
     }
 
     /// Tells the service whose certificate the client presented.
-    fileprivate mutating func inbound(_ proxy: ProxySnapshot) {
+    fileprivate mutating func inbound(_ proxy: ProxySnapshot, isFromPeer: Bool) {
         self.normalize(proxy.settings.mesh.normalization)
         if proxy.settings.mesh.sanitizesForwardedClientCertificate {
             self.forwardClientCertDetails = .sanitize
             return
         }
-        self.forwardClientCertDetails = .appendForward
+        // A peer could name one of our services as an earlier hop.
+        self.forwardClientCertDetails = isFromPeer ? .sanitizeSet : .appendForward
         self.setCurrentClientCertDetails.subject = Google_Protobuf_BoolValue(true)
         self.setCurrentClientCertDetails.cert = true
         self.setCurrentClientCertDetails.chain = true

@@ -9,9 +9,16 @@ enum MeshName {
     static let leaf = "connect-leaf"
     static let roots = "connect-root"
 
-    /// The name of a cluster. It is also the server name (SNI) of its TLS connections.
+    /// - Parameter peer: nil for our own mesh.
+    static func roots(of peer: PeerBundle?) -> String { peer.map { "peer-root/\($0.name)/\($0.id)" } ?? self.roots }
+
+    /// Begins the name of a sidecar's route configuration for one peer's callers.
+    static let peerRoutePrefix: String = "public_listener~"
+
+    /// The name of a cluster. It is also the server name (SNI) of its TLS connections, unless they go to a peer.
     static func cluster(_ identity: ServiceIdentity) -> String {
-        "\(identity.service).default.\(identity.datacenter).internal.\(identity.trustDomain)"
+        if let peer = identity.peer { return "\(identity.service).default.\(peer).external.\(identity.trustDomain)" }
+        return "\(identity.service).default.\(identity.datacenter).internal.\(identity.trustDomain)"
     }
 
     /// The cluster of one port. The expressions for tags in the bootstrap expect such a prefix.
@@ -101,7 +108,12 @@ enum MeshName {
     }
 
     static func upstreamStatistics(_ identity: ServiceIdentity) -> String {
-        "upstream.\(identity.service).default.default.\(identity.datacenter)"
+        "upstream.\(identity.service).default.default.\(self.place(of: identity))"
+    }
+
+    /// The datacenter or peer as one tag of statistics.
+    static func place(of identity: ServiceIdentity) -> String {
+        identity.peer.map { "peer~\($0)" } ?? identity.datacenter
     }
 
     /// The same service in another datacenter has its own route.

@@ -12,7 +12,6 @@ extension ProxySnapshot {
         _ set: inout ResourceSet
     ) throws -> [String] {
         if self.registration.localPorts.isEmpty { return [] }
-        listener.listenerFilters.append(try .serverNames())
         let gate: EnvoyFilter = try self.gate(of: self.identity.service, rules, &set)
         var clusters: [String] = []
         for port in self.registration.localPorts {

@@ -33,15 +33,19 @@ extension EncodedResource {
 
     /// The roots that the mesh trusts.
     public static func roots(_ roots: MeshRoots) throws -> EncodedResource {
+        try self.roots(roots.bundle, as: MeshName.roots)
+    }
+
+    static func roots(_ bundle: String, as name: String) throws -> EncodedResource {
         try checked("the root certificates") {
             // Without any root, all clients would be refused.
-            guard try !NIOSSLCertificate.fromPEMBytes(Array(roots.bundle.utf8)).isEmpty else {
+            guard try !NIOSSLCertificate.fromPEMBytes(Array(bundle.utf8)).isEmpty else {
                 throw NIOSSLError.failedToLoadCertificate
             }
         }
         var secret = EnvoySecret()
-        secret.name = MeshName.roots
-        secret.validationContext.trustedCa.inlineString = roots.bundle
+        secret.name = name
+        secret.validationContext.trustedCa.inlineString = bundle
         return try EncodedResource(secret.name, secret)
     }
 

@@ -45,18 +45,24 @@ extension EnvoyUpstreamTlsContext {
     /// Accepts only the services that the endpoints can belong to, and no other service of the mesh. Without a
     /// validation context, Envoy would accept any certificate.
     init(to cluster: MeshCluster, _ settings: TLSParameters) {
+        let identities: [EnvoyStringMatcher] = cluster.identities.flatMap(\.uris).map { .exact($0) }
+        self.init(serverName: cluster.serverName, roots: MeshName.roots, identities: identities, settings)
+    }
+
+    /// - Parameter identities: at least one. Without any, Envoy accepts all that the roots have signed.
+    init(serverName: String, roots: String, identities: [EnvoyStringMatcher], _ settings: TLSParameters) {
         self.init()
-        self.sni = cluster.serverName
+        self.sni = serverName
         self.commonTlsContext.tlsParams = EnvoyTlsParameters(settings)
         self.commonTlsContext.tlsCertificateSdsSecretConfigs = [EnvoySdsSecretConfig(MeshName.leaf)]
         var validation = EnvoyCommonTlsContext.CombinedCertificateValidationContext()
-        validation.defaultValidationContext.matchTypedSubjectAltNames = cluster.identities.flatMap(\.uris).map { uri in
+        validation.defaultValidationContext.matchTypedSubjectAltNames = identities.map { uri in
             var name = EnvoySubjectAltNameMatcher()
             name.sanType = .uri
-            name.matcher = .exact(uri)
+            name.matcher = uri
             return name
         }
-        validation.validationContextSdsSecretConfig = EnvoySdsSecretConfig(MeshName.roots)
+        validation.validationContextSdsSecretConfig = EnvoySdsSecretConfig(roots)
         self.commonTlsContext.combinedValidationContext = validation
     }
 }
@@ -86,11 +92,14 @@ extension EnvoyUpstreamTlsContext {
 }
 
 extension EnvoyDownstreamTlsContext {
-    /// Clients from the mesh must present a certificate of the mesh.
+    /// Clients from the mesh must present a certificate of the mesh, or else of that one peer.
     /// - Parameter leaf: the name of the secret with the certificate that clients see.
-    init(fromMesh settings: TLSParameters, protocol: ServiceProtocol, leaf: String = MeshName.leaf) {
+    init(
+        fromMesh settings: TLSParameters, protocol: ServiceProtocol, leaf: String = MeshName.leaf,
+        peer: PeerBundle? = nil
+    ) {
         self.init(settings, `protocol`, leaves: [EnvoySdsSecretConfig(leaf)])
-        self.commonTlsContext.validationContextSdsSecretConfig = EnvoySdsSecretConfig(MeshName.roots)
+        self.commonTlsContext.validationContextSdsSecretConfig = EnvoySdsSecretConfig(MeshName.roots(of: peer))
         self.requireClientCertificate = Google_Protobuf_BoolValue(true)
     }
 

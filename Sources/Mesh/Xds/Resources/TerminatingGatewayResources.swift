@@ -14,7 +14,13 @@ extension ProxySnapshot {
         var chains: [EnvoyFilterChain] = []
         for service in services {
             set.insert(.cluster, try self.cluster(service))
-            chains.append(try self.chain(to: service, &set))
+            chains.append(try self.chain(to: service, for: nil, &set))
+            // Peers know no subsets and no single addresses.
+            let identity: ServiceIdentity = service.identity
+            guard service.cluster.serverName == MeshName.cluster(identity) else { continue }
+            for export in self.exports where export.service == identity.service {
+                chains.append(try self.chain(to: service, for: export, &set))
+            }
         }
         set.insert(.listener, try self.listener(byServerName: chains, at: place, clusters: services.map(\.cluster)))
     }
@@ -30,13 +36,19 @@ extension ProxySnapshot {
         listener.keepAlive()
         listener.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)
         listener.listenerFilters = [try .serverNames()]
+        if self.registration.kind == .meshGateway {
+            listener.listenerFiltersTimeout = Google_Protobuf_Duration(EdgeLimits.helloTimeout)
+        }
         // The port is open even without services, because health checks connect to it.
         listener.filterChains = chains + [try self.closedChain()]
         return try EncodedResource(listener.name, listener, clusters: clusters.map(\.name))
     }
 
-    private func chain(to service: ExternalService, _ set: inout ResourceSet) throws -> EnvoyFilterChain {
-        let (name, cluster) = (service.cluster.serverName, service.cluster.name)
+    private func chain(to service: ExternalService, for export: Export?, _ set: inout ResourceSet) throws
+        -> EnvoyFilterChain
+    {
+        let (name, cluster) = (export?.serverName ?? service.cluster.serverName, service.cluster.name)
+        let rules: DestinationRules = export?.rules ?? service.rules
         let spoken = service.cluster.protocol
         var chain = EnvoyFilterChain()
         chain.name = name
@@ -44,17 +56,17 @@ extension ProxySnapshot {
         chain.transportSocket = try EnvoyTransportSocket(
             EnvoyDownstreamTlsContext(
                 fromMesh: self.settings.mesh.incomingTLS, protocol: spoken,
-                leaf: MeshName.leaf(of: service.identity.service)))
+                leaf: MeshName.leaf(of: service.identity.service), peer: export?.peer))
         chain.transportSocketConnectTimeout = Google_Protobuf_Duration(ProxyDefaults.handshakeTimeout)
         let statistics = MeshName.upstreamStatistics(service.identity)
         guard spoken.isHTTP else {
             chain.filters = [
-                try self.gate(of: service.identity.service, service.rules, &set),
+                try self.gate(of: service.identity.service, rules, for: export, &set),
                 try self.connections(statistics, to: cluster),
             ]
             return chain
         }
-        let tokens: EnvoyHttpFilter = try self.tokenFilter(service.rules, route: name, &set)
+        let tokens: EnvoyHttpFilter = try self.tokenFilter(rules, route: name, &set)
         chain.filters = [
             try self.requests(statistics, route: name, [tokens, .closed()]) { manager in
                 manager.normalize(self.settings.mesh.normalization)
@@ -67,7 +79,7 @@ extension ProxySnapshot {
         ]
         var route = try EnvoyRouteConfiguration(
             name, to: cluster, timeout: spoken.requestTimeout(service.requestTimeout), idle: service.idleTimeout)
-        try route.admit(service.rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: true))
+        try route.admit(self.access(by: rules, export, readsRequests: true))
         if service.cluster.prefersNearby { try route.retryInOtherZones() }
         if service.rewritesHost, service.hosts.contains(where: \.hasName) { route.rewriteHosts() }
         set.insert(.route, try EncodedResource(name, route, clusters: [cluster]))

@@ -148,7 +148,7 @@ private struct Search {
 
     /// - Parameter needsMesh: false if nobody is known to call the target. Then its sidecars may be still to come.
     private func isServed(_ target: DiscoveryChain.Target, needsMesh: Bool) -> Bool {
-        if target.isExternal { return true }
+        if target.isExternal || target.peer != nil { return true }
         guard target.datacenter.asciiLowercased == self.datacenter.asciiLowercased else { return false }
         // As for proxies, a filter that can't be read or is too costly takes no instance.
         func someFit(_ instances: [ServiceHealth]) -> Bool {

@@ -40,6 +40,8 @@ struct AgentDoctor: Sendable {
                 { _ in server.recoveryRemarks },
                 { _ in server.copyRemarks },
                 { _ in server.datacenters?.statuses.remarks ?? Remarks() },
+                { _ in server.currentView.flatMap { server.peerings?.statuses(in: $0.registry) }?.remarks ?? Remarks()
+                },
                 { _ in migration?.remarks ?? Remarks() },
                 { _ in backups?.status.remarks ?? Remarks() },
                 {

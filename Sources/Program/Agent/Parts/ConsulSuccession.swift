@@ -34,7 +34,8 @@ final class ConsulSuccession: NodePart {
         switch node.role {
         case .server(let server):
             let migration: ServerMigration = ServerMigration(
-                cluster: server, sealer: server.sealer, leads: { server.isLeader }, logger: node.logger)
+                cluster: server, sealer: server.sealer, leads: { server.isLeader }, links: { server.datacenters },
+                logger: node.logger)
             (self.relay, self.migration) = (migration, migration)
         case .agent(let link):
             self.relay = AgentMigration(cluster: link, forwarder: link, isExpected: self.move != nil)

@@ -25,6 +25,8 @@ struct DatacenterPart: NodePart, SharingPorts {
 
     func isMigrating(_ state: Registry) -> Bool { ServerMigration.isUnderWay(in: state) }
 
+    func primaryOfConsul(_ state: Registry) -> String? { ServerMigration.primaryOfConsul(in: state) }
+
     func isAuthorityInUse(_ state: Registry) -> Bool { self.authority?.isInUse(state) ?? false }
 
     func keepState() async throws(ClusterError) -> String {

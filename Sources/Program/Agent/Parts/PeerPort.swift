@@ -7,6 +7,7 @@ import DNSServer
 import Federation
 import HTTPAPI
 import NIOCore
+import Peering
 import Protocol
 import Replica
 import Server
@@ -16,7 +17,7 @@ import Transport
 struct PeerPort: NodePart, ServerServices {
     let callers: any CallerDirectory
     let audit: AuditTrail?
-    let links: (datacenters: any DatacenterAPI, door: any LinkHandler)?
+    let links: (datacenters: any DatacenterAPI, peerings: any PeeringAPI, door: any LinkHandler)?
     private let server: Server
     private let group: any EventLoopGroup
     private let http: HTTPAPI
@@ -34,7 +35,7 @@ struct PeerPort: NodePart, ServerServices {
         let door = LinkDoor(features.links, audit: audit, resolve: resolve) {
             await http.respond(to: $0, within: $1, fromDatacenter: $2)
         }
-        self.links = (features.links, door)
+        self.links = (features.links, features.peerings, PeerDoor(features.peerings, before: door, audit: audit))
         self.server = features.server
         self.group = node.group
         self.http = http

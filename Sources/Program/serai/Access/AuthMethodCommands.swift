@@ -155,13 +155,16 @@ struct ACLAuthMethodDelete: AsyncParsableCommand {
         commandName: "delete", abstract: "Deletes an auth method, its binding rules and all tokens that it issued")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("name"), help: "The method's name.") var name: String?
+    @Flag(name: .customLong("keep-tokens"), help: "Deletes it although global tokens with its name stay valid.")
+    var keepsTokens: Bool = false
 
     func run() async throws {
         guard let name, !name.isEmpty else { throw CommandFailure("Must specify the -name parameter") }
         let client = try AccessClient(self.api)
         let isMissing: Bool = try await client.lacks(AuthMethodPath.of(name))
         _ = try await client.ask(
-            .DELETE, AuthMethodPath.of(name), failing: "Error deleting auth method \"\(name)\"")
+            .DELETE, AuthMethodPath.of(name), query: self.keepsTokens ? [("tokens", "keep")] : [],
+            failing: "Error deleting auth method \"\(name)\"")
         if isMissing { return client.showNothingDeleted("No auth method has the name \(name)") }
         client.showDone("Auth method \"\(name)\" deleted successfully")
     }

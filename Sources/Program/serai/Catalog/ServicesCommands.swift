@@ -9,8 +9,11 @@ import Units
 
 struct ServicesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "services", abstract: "Registers and deregisters services at the agent",
-        subcommands: [ServicesDeregister.self, ServicesExport.self, ServicesRegister.self])
+        commandName: "services", abstract: "Registers, deregisters and exports services",
+        subcommands: [
+            ServicesDeregister.self, ServicesExport.self, ServicesExported.self, ServicesImported.self,
+            ServicesRegister.self,
+        ])
 }
 
 /// Reads service definitions from files and converts them to the API's form.
@@ -216,17 +219,5 @@ struct ServicesDeregister: AsyncParsableCommand {
                 "The agent of \(node) has failed. It deregisters \(id) when it returns, unless one of its files defines it."
             )
         }
-    }
-}
-
-struct ServicesExport: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "export", abstract: "Explains why services are not exported to other clusters",
-        shouldDisplay: false)
-    @Argument(parsing: .captureForPassthrough, help: .hidden) var arguments: [String] = []
-
-    func run() async throws {
-        throw CommandFailure(
-            "Error! \(Invocation.programName) services export is not offered: there is no cluster peering yet.")
     }
 }

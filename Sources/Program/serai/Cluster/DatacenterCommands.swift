@@ -101,6 +101,9 @@ struct DatacenterJoin: AsyncParsableCommand {
             .PUT, "join", body: JSONText.body(request), failing: "Error joining"
         ).decoded([DatacenterStatus].self)
         let primary: String = list.first(where: \.isPrimary)?.name ?? "the primary"
+        if list.first?.copy == nil {
+            return try list.show(self.api, after: "Joined \(primary). The copy begins with serai migrate finish.")
+        }
         try list.showCopy(self.api, after: "Joined", "The link to \(primary) is active.")
     }
 
@@ -225,7 +228,7 @@ extension APIClient {
         return reply
     }
 
-    private static var tooOld: CommandFailure {
+    static var tooOld: CommandFailure {
         CommandFailure("Error! This node or its server has an older version: upgrade it first")
     }
 }

@@ -1,5 +1,6 @@
 import APIClient
 import ClusterAPI
+import Registry
 import Units
 
 /// Says what is new in the replacement of the cluster's key, and decides whom `-force` leaves behind.
@@ -73,8 +74,9 @@ struct RotationReport {
 
     static func lines(for waits: [KeyStatus.Wait]) -> [String] {
         let lines = waits.prefix(self.namesMax).map { wait -> String in
-            let kind: String = wait.datacenter != nil ? "datacenter" : wait.isServer ? "server" : "agent"
-            return "  Waiting for the \(kind) \(wait.datacenter ?? wait.node), which \(wait.reason.printable)."
+            let who: String =
+                wait.datacenter.map(self.words) ?? "the \(wait.isServer ? "server" : "agent") \(wait.node)"
+            return "  Waiting for \(who), which \(wait.reason.printable)."
         }
         let more = waits.count - lines.count
         return lines + (more > 0 ? ["  Waiting for \(more) more: serai cluster key-status -format=json"] : [])
@@ -83,15 +85,20 @@ struct RotationReport {
     static func list(_ names: [String]) -> String {
         let more = names.count > self.namesMax ? " and \(names.count - self.namesMax) more" : ""
         let shown: [String] = names.prefix(self.namesMax).map { name in
-            self.datacenter(name).map { "the datacenter \($0)" } ?? name
+            self.datacenter(name).map(self.words) ?? name
         }
         return shown.joined(separator: ", ") + more
     }
 
     private static func datacenter(_ name: String) -> String? { KeyStatus.Wait(name, isServer: false, "").datacenter }
 
+    private static func words(for place: String) -> String {
+        Place.peer(of: place).map { "the peer \($0)" } ?? "the datacenter \(place)"
+    }
+
     static let costOfForce: String =
-        "With -force, the link to a datacenter that lacks the new CA fails until you repair it with a new datacenter token."
+        "With -force, the link to a datacenter that lacks the new CA fails until you repair it with a new datacenter token. "
+        + "A peer needs a new peering token."
 
     static let prepared = """
         Prepared. Within seconds, ca.pem of each node has both CAs. Give that file to the clients of HTTPS.
@@ -108,7 +115,7 @@ struct RotationReport {
         let links: String = """
 
               - Left behind: \(self.list(datacenters)). If serai datacenter list shows a failing link, repair it:
-                run serai datacenter token in the primary, and serai datacenter join in the secondary.
+                run serai datacenter token in the primary, and serai datacenter join in the secondary. A failing peering needs a new token.
             """
         let go = """
 

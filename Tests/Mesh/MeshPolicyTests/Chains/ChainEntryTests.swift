@@ -70,7 +70,10 @@ struct ChainEntryTests {
                 "Redirect and Failover cannot both be set"
             ),
             (#""Redirect":{"ServiceSubset":"b"}"#, "Redirect.ServiceSubset defined without Redirect.Service"),
-            (#""Redirect":{"Service":"b","Peer":"east"}"#, "Redirect.Peer: not offered: there are no peers yet"),
+            (
+                #""Redirect":{"Service":"b","Peer":"east","Datacenter":"x"}"#,
+                "Redirect.Peer cannot be set with Redirect.Datacenter"
+            ),
             (#""Failover":{"b":{"Service":"c"}}"#, #"Bad Failover["b"]: not a valid subset"#),
             (#""Failover":{"*":{}}"#, #"Bad Failover["*"] one of Service, ServiceSubset, Namespace, or"#),
             (
@@ -82,7 +85,10 @@ struct ChainEntryTests {
                 #""Failover":{"*":{"Service":"b","Targets":[{"Service":"c"}]}}"#,
                 #"Bad Failover["*"].Targets cannot be set"#
             ),
-            (#""Failover":{"*":{"Targets":[{"Peer":"east"}]}}"#, #"Bad Failover["*"].Targets[0].Peer: not offered"#),
+            (
+                #""Failover":{"*":{"Targets":[{"Peer":"east","ServiceSubset":"x"}]}}"#,
+                #"Bad Failover["*"].Targets[0]: Peer cannot be set with ServiceSubset"#
+            ),
             (#""ConnectTimeout":"-1s""#, "Bad ConnectTimeout '-1s', must be >= 0"),
             (#""RequestTimeout":-5"#, "Bad RequestTimeout '-5ns', must be >= 0"),
             (#""PrioritizeByLocality":{"Mode":"near"}"#, "PrioritizeByLocality.Mode"),

@@ -116,7 +116,8 @@ struct SettingValueTests {
         var scene = SettingsScene()
         scene.blocks["web"] =
             #"{"DestinationServiceName":"web","Upstreams":[{"DestinationName":"api","DestinationPeer":"far","LocalBindPort":1}]}"#
-        #expect(try self.resources(scene, of: "web")[.cluster].keys.sorted() == ["local_app"])
+        let clusters: [String] = try self.resources(scene, of: "web")[.cluster].keys.sorted()
+        #expect(clusters == ["api.default.far.external.\(trustDomain)", "local_app"])
     }
 
     /// `gate` is an ingress gateway, `front` and `exit` are other gateways, and `web` has a sidecar.

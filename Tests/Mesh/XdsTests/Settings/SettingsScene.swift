@@ -52,6 +52,8 @@ struct SettingsScene {
         let registry = try Registry(entries: self.entries)
         var facts = MeshFacts(trustDomain: trustDomain, datacenter: "dc1", fallback: .deny)
         facts.linked = ["dc2"]
+        facts.peers = ["east": bundle(of: "east"), "west": bundle(of: "west")]
+        facts.exported = registry.exportedServices
         facts.callable = ["api"]
         facts.places["api", default: .init()].instances = [.init(address: "10.0.0.9", port: 21_000)]
         var snapshots: [String: ProxySnapshot] = [:]

@@ -21,7 +21,7 @@ extension SettingsTable {
         entry {"Kind":"service-intentions","Name":"web",\#(Self.claim),"Sources":[{"Name":"a","Action":"allow"}]}
         \#(Self.token(""))
         obeyed Sources.Name "b"
-        refused Sources.Peer "far"
+        obeyed Sources.Peer "east"
         obeyed Sources.Action "deny"
         describes Sources.Precedence 1
         always Sources.Type "consul"
@@ -131,7 +131,8 @@ extension SettingsTable {
         obeyed Redirect.ServiceSubset "v2"
         obeyed Redirect.Datacenter "dc2"
         warned Redirect.Datacenter "dc9"
-        refused Redirect.Peer "far"
+        obeyed Redirect.Peer "east"
+        warned Redirect.Peer "far"
         warned ConnectTimeout "7s"
         \#(Self.resolver(#""Failover":{"*":{"Service":"other"}}"#))
         obeyed Failover.Service "shop"
@@ -146,7 +147,8 @@ extension SettingsTable {
         obeyed Failover.Targets.ServiceSubset "v2"
         obeyed Failover.Targets.Datacenter "dc2"
         warned Failover.Targets.Datacenter "dc9"
-        refused Failover.Targets.Peer "far"
+        obeyed Failover.Targets.Peer "east"
+        warned Failover.Targets.Peer "far"
         \#(Self.resolver(#""LoadBalancer":{"Policy":"least_request"}"#))
         obeyed LoadBalancer.LeastRequestConfig.ChoiceCount 7
         \#(Self.resolver(#""LoadBalancer":{"Policy":"ring_hash"}"#))

@@ -30,7 +30,6 @@ enum SettingsTable {
 
     static func upstream(_ path: String) -> String {
         #"""
-        refused \#(path).Peer "far"
         refused \#(path).EnvoyListenerJSON "{}"
         refused \#(path).EnvoyClusterJSON "{}"
         obeyed \#(path).Protocol "tcp"
@@ -219,6 +218,7 @@ enum SettingsTable {
         refused MaxRequestHeadersKB 8193
         obeyed BalanceInboundConnections "exact_balance"
         refused UpstreamConfig.Defaults.Name "api"
+        refused UpstreamConfig.Defaults.Peer "east"
         \#(Self.upstream("UpstreamConfig.Defaults"))
         \#(Self.upstream("UpstreamConfig.Overrides"))
         entry {"Kind":"service-defaults","Name":"web","Protocol":"http","UpstreamConfig":{"Overrides":[{"Name":"x","ConnectTimeoutMs":7}]}}
@@ -289,8 +289,11 @@ enum SettingsTable {
         obeyed HTTP.Incoming.RequestNormalization.PathWithEscapedSlashesAction "IMPLEMENTATION_SPECIFIC_DEFAULT"
         obeyed HTTP.Incoming.RequestNormalization.HeadersWithUnderscoresAction "DROP_HEADER"
         warned Peering.PeerThroughMeshGateways true
-        entry {"Kind":"exported-services"}
-        warned Services [{"Name":"web"}]
+        entry {"Kind":"exported-services","Services":[{"Name":"web","Consumers":[{"Peer":"east"}]}]}
+        obeyed Services.Name "out"
+        obeyed Services.Consumers.Peer "west"
+        entry {"Kind":"service-defaults","Name":"web","Protocol":"http","UpstreamConfig":{"Overrides":[{"Name":"api","ConnectTimeoutMs":7}]}}
+        obeyed UpstreamConfig.Overrides.Peer "east"
         """#
 
     static let registrations = #"""
@@ -317,7 +320,9 @@ enum SettingsTable {
         obeyed Upstreams.DestinationName "shop"
         obeyed Upstreams.DestinationPort "admin"
         obeyed Upstreams.DestinationType "prepared_query"
+        obeyed Upstreams.DestinationPeer "east"
         warned Upstreams.DestinationPeer "far"
+        warned Upstreams.Datacenter "east.peer"
         warned Upstreams.DestinationNamespace "team"
         always Upstreams.DestinationNamespace "default"
         warned Upstreams.DestinationPartition "team"

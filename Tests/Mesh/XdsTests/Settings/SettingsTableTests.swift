@@ -93,9 +93,7 @@ struct SettingsTableTests {
         let after = try Self.scene(row, changed)
         let added = after.warnings.filter { !before.warnings.contains($0) }
         if row.verdict == .warned {
-            // The whole kind has no effect.
-            let isKind = row.subject == "exported-services"
-            #expect(isKind ? !after.warnings.isEmpty : added.contains { $0.contains(name) }, "\(after.warnings)")
+            #expect(added.contains { $0.contains(name) }, "\(after.warnings)")
             return
         }
         #expect(row.verdict == .harmful ? added.contains { $0.contains(name) } : added.isEmpty, "\(added)")
@@ -131,7 +129,7 @@ struct SettingsTableTests {
     /// The fields that the manual names.
     private static let closing = [
         "Protocol", "protocol", "Balance", "balance", "Mode", "OutboundListenerPort", "bind_address", "bind_port",
-        "Destination.", "trusted_", "TLS", "Normalization", "Sanitize", "EnvoyExtensions", "Sources",
+        "Destination.", "trusted_", "TLS", "Normalization", "Sanitize", "EnvoyExtensions", "Sources", "Services.Name",
     ]
 
     /// Consul's decoder ignores the case of keys in `Config`.

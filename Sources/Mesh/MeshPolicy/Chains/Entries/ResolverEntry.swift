@@ -13,6 +13,7 @@ struct ResolverEntry: Sendable {
         var service = ""
         var subset = ""
         var datacenter = ""
+        var peer: String?
     }
 
     var subsets: [String: Subset] = [:]
@@ -71,6 +72,6 @@ extension ResolverEntry.TargetOverride {
     fileprivate init(_ fields: EntryFields) {
         self.init(
             service: fields.text("Service"), subset: fields.text("ServiceSubset"),
-            datacenter: fields.text("Datacenter"))
+            datacenter: fields.text("Datacenter"), peer: fields.peer)
     }
 }

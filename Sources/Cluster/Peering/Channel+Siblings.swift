@@ -1,0 +1,84 @@
+import ClusterAPI
+import Federation
+import FoundationEssentials
+import Protocol
+import Registry
+import Transport
+import Units
+
+// A server that does not hear from the peer takes the rows from another server of its own cluster.
+extension Channel {
+    struct RelayRequest: Codable, Sendable {
+        var id: String
+        var digest: String
+        /// In nanoseconds. Nil without rows.
+        var age: UInt64?
+    }
+
+    private var hearsPeer: Bool {
+        self.with { $0.heard }.map { SystemClock.now().since($0) < .milliseconds(1800) } ?? false
+    }
+
+    /// Runs until cancelled. Each sibling has its own task, so a silent one delays nothing.
+    func followSiblings() async {
+        var tasks: [String: Task<Void, Never>] = [:]
+        while !Task.isCancelled {
+            let addresses: Set<String> = Set(self.ports.ownServers.map(\.address)).subtracting([self.ports.rpcAddress])
+            for address in addresses where tasks[address] == nil {
+                tasks[address] = Task { await self.follow(address) }
+            }
+            for address in tasks.keys where !addresses.contains(address) {
+                tasks.removeValue(forKey: address)?.cancel()
+            }
+            await Self.pause(.seconds(2))
+        }
+        for task in tasks.values { task.cancel() }
+    }
+
+    private func follow(_ sibling: String) async {
+        while !Task.isCancelled {
+            let request = RelayRequest(
+                id: self.record.rowsID, digest: self.imports.digest, age: self.imports.rows?.age.rawValue)
+            // The same sibling stays the source while it responds. Two could take turns with older and newer rows.
+            let mayTake: () -> Bool = {
+                !self.hearsPeer
+                    && self.with {
+                        $0.source.address == sibling || SystemClock.now().since($0.source.at) > .milliseconds(1500)
+                    }
+            }
+            guard mayTake(),
+                let response = await self.ports.ask(
+                    PeerMethod.relay.request(body: LinkJSON.bytes(request)).http, ofServerAt: sibling,
+                    timeout: .seconds(5)),
+                response.status == 200,
+                let age = response.headers.first.flatMap({ UInt64($0.value) }).map({ Nanoseconds($0) })
+            else {
+                self.with { if $0.source.address == sibling { $0.source = ("", .start) } }
+                await Self.pause(.milliseconds(300))
+                continue
+            }
+            try? self.imports.take(Array(response.body), age: age) {
+                guard mayTake(), self.imports.rows.map({ age < $0.age + .seconds(1) }) ?? true else { return false }
+                self.with { $0.source = (sibling, SystemClock.now()) }
+                return true
+            }
+            await Self.pause(Self.round)
+        }
+    }
+
+    /// Nil unless this server hears from the peer, or has clearly newer rows than the sibling.
+    func answer(_ request: RelayRequest) async -> PeerHTTPResponse? {
+        guard let before = self.imports.rows,
+            self.hearsPeer && before.isFresh || (before.age + Imports.silence).rawValue < request.age ?? .max
+        else { return nil }
+        if before.set.digest == request.digest {
+            try? await self.imports.waitForChange(
+                of: .services, after: before.services.registry.appliedIndex, timeout: .milliseconds(500))
+        }
+        let rows: Imports.Rows = self.imports.rows ?? before
+        var response = PeerHTTPResponse()
+        (response.status, response.body) = (200, Data(rows.set.difference(from: request.digest)))
+        response.headers = [PeerHeader("Age", String(rows.age.rawValue))]
+        return response
+    }
+}

@@ -1,0 +1,190 @@
+import Certificates
+import ClusterAPI
+import Federation
+import NIOCore
+import Registry
+import Synchronization
+import Transport
+import Units
+
+/// One open peering at one server.
+final class Channel: Sendable {
+    struct State: Sendable {
+        var record: PeeringRecord
+        var task: Task<Void, Never>?
+        /// When the peer itself has last sent rows to this server.
+        var heard: Instant?
+        /// The sibling that has last sent rows.
+        var source: (address: String, at: Instant) = ("", .start)
+        var failure: String = ""
+        /// Why the peer has not taken this side's rows.
+        var pushFailure: String = ""
+        var leftOut: [String] = []
+        var requests: Int = 0
+        /// The peer's bytes and writes so far are paid for at these times.
+        var bytesPaid: Instant = .start
+        var writesPaid: Instant = .start
+        var parcels = Parcels()
+    }
+
+    final class Shared: Sendable {
+        let state: Mutex<State>
+        init(_ record: PeeringRecord) { self.state = Mutex(State(record: record)) }
+    }
+
+    /// One peer's work takes one thread at most.
+    actor Worker {
+        private var exporter: Exporter
+        init(peer: String) { self.exporter = Exporter(to: peer) }
+        func run<Value: Sendable>(_ body: @Sendable (inout Exporter) throws(ClusterError) -> Value) throws(ClusterError)
+            -> Value
+        {
+            try body(&self.exporter)
+        }
+    }
+
+    /// Changes that come within this time travel together.
+    static let round: Nanoseconds = .milliseconds(50)
+
+    let ports: any FederationPorts
+    let imports: Imports
+    let pool: PeerPool
+    private let shared: Shared
+    private let worker: Worker
+
+    init(_ record: PeeringRecord, _ ports: any FederationPorts, files: ImportFiles) {
+        let shared = Shared(record)
+        (self.ports, self.shared, self.worker) = (ports, shared, Worker(peer: record.name))
+        self.pool = ports.pool(
+            for: LinkTrust(frameBytes: Parcels.frameBytes) { peer in
+                shared.state.withLock { $0.record.admits(peer) }
+                    ? nil : "it is another cluster, or has another key: \(PeeringRecord.repair)"
+            })
+        self.imports = Imports(on: self.pool.group.next())
+        let task: Task<Void, Never> = Task.detached {
+            await files.load(record.rowsID, into: self.imports)
+            async let relayed: Void = self.followSiblings()
+            if record.dials { await self.dial() }
+            await relayed
+        }
+        self.with { $0.task = task }
+    }
+
+    func with<Value: Sendable>(_ body: (inout State) -> Value) -> Value { self.shared.state.withLock { body(&$0) } }
+
+    var record: PeeringRecord { self.with { $0.record } }
+
+    func close(_ reason: ClusterError) {
+        self.with { $0.task.take() }?.cancel()
+        self.imports.close(reason)
+        self.pool.shutdown()
+    }
+
+    // MARK: - Rows
+
+    /// Returns when the exports differ from the digest, or after a second. A server without a quorum exports nothing, because it
+    /// may have missed a withdrawal.
+    /// - Parameter digest: nil for a difference without services, which asks for the other side's digest.
+    func exports(since digest: String?) async throws(ClusterError) -> [UInt8] {
+        let end: Instant = SystemClock.now() + .seconds(1)
+        var view: ReadView = try await self.ports.view(.default, timeout: .seconds(2))
+        while true {
+            let (began, registry): (Instant, Registry) = (SystemClock.now(), view.registry)
+            let stored: PeeringRecord? = registry.document(Registry.peeringKind, namedExactly: self.record.name).value
+                .flatMap { PeeringRecord($0) }
+            guard let stored, stored.isSame(as: self.record), !Task.isCancelled else { throw Self.ended }
+            let set: ExportSet = try await self.worker.run { exporter in
+                exporter.update(from: registry)
+                self.with { [leftOut = exporter.leftOut] in $0.leftOut = leftOut }
+                return exporter.set
+            }
+            if set.digest != digest { return try await self.difference(of: set, from: digest ?? set.digest) }
+            let rest: Nanoseconds = max(Self.round, Nanoseconds(4 * SystemClock.now().since(began).rawValue))
+            try await self.ports.waitForChange(
+                of: Exporter.watch, after: registry.appliedIndex, timeout: end.since(SystemClock.now()))
+            await Self.pause(min(began + rest, end).since(SystemClock.now()))
+            // The time of this response must not depend on what else has changed.
+            if SystemClock.now() >= end { return set.difference(from: set.digest) }
+            view = try await self.ports.view(.stale, timeout: .seconds(2))
+        }
+    }
+
+    private func difference(of set: ExportSet, from digest: String) async throws(ClusterError) -> [UInt8] {
+        let bytes: [UInt8] = try await self.worker.run { _ in set.difference(from: digest) }
+        self.charge(bytes: bytes.count)
+        return bytes
+    }
+
+    func take(fromPeer part: some Collection<UInt8>, at offset: Int?, isLast: Bool) async throws(ClusterError) {
+        self.charge(bytes: part.count)
+        self.with { $0.heard = SystemClock.now() }
+        do throws(ClusterError) {
+            guard let difference = try self.with({ $0.parcels.receive(part, at: offset, isLast: isLast) }).get() else {
+                return
+            }
+            try await self.worker.run { _ throws(ClusterError) in
+                // A few bytes can make many rows.
+                let began: Instant = SystemClock.now()
+                defer { self.charge(Nanoseconds(4 * SystemClock.now().since(began).rawValue)) }
+                try self.imports.take(difference)
+            }
+            self.with { $0.failure = "" }
+        } catch {
+            self.with { $0.failure = "\(error)" }
+            throw error
+        }
+    }
+
+    static let ended: ClusterError = .refused(.unavailable, "the peering has ended")
+
+    // MARK: - Budgets
+
+    /// A peering moves 16 MB in a second at most.
+    private func charge(bytes: Int) { self.charge(Nanoseconds(UInt64(bytes) * 62)) }
+
+    private func charge(_ time: Nanoseconds) {
+        self.with { $0.bytesPaid = max($0.bytesPaid, SystemClock.now()) + time }
+    }
+
+    /// Call it before each exchange of rows.
+    func waitForTurn() async { await Self.pause(max(Self.round, self.with { $0.bytesPaid }.since(SystemClock.now()))) }
+
+    static func pause(_ time: Nanoseconds) async { try? await Task.sleep(nanoseconds: time.rawValue) }
+
+    /// Stores what has changed. A peer gets 16 log entries at once, and then one in a minute.
+    func learn(_ facts: PeerFacts) async {
+        guard let registry = self.ports.currentView?.registry else { return }
+        let known: PeeringRecord = self.record
+        var record: PeeringRecord = known
+        record.learn(facts, in: registry)
+        guard record != known else { return }
+        let mayWrite: Bool = self.with { state in
+            let now: Instant = SystemClock.now()
+            if state.writesPaid.since(now) > .seconds(15 * 60) { return false }
+            state.writesPaid = max(state.writesPaid, now) + .seconds(60)
+            return true
+        }
+        if mayWrite { await self.change { $0.learn(facts, in: $1) } }
+    }
+
+    /// The next message of the peer repeats a change that has failed.
+    func change(_ edit: (inout PeeringRecord, Registry) -> Void) async {
+        let known: PeeringRecord = self.record
+        _ = try? await DocumentStore(self.ports, by: Place.of(peer: known.name)).change(peering: known.name) {
+            stored, registry in
+            guard var record = stored, record.isSame(as: known) else { return }
+            edit(&record, registry)
+            stored = record
+        }
+    }
+}
+
+extension PeeringRecord {
+    /// Names the imported rows. It differs for another cluster that takes over a pending peering.
+    var rowsID: String { String(LinkToken.id(of: "\(self.id) \(self.peerID) \(self.link?.cluster ?? "")").prefix(32)) }
+
+    /// True if this is open, and between the same two records as the other one.
+    func isSame(as other: PeeringRecord) -> Bool {
+        self.isOpen && self.id == other.id && self.peerID == other.peerID && self.link?.cluster == other.link?.cluster
+    }
+}
