@@ -1,4 +1,4 @@
-# takes: 170 s
+# takes: 120 s
 """Peering without the mesh. All clusters are named dc1. East makes the token, and west dials."""
 
 import concurrent.futures

@@ -1,4 +1,4 @@
-# takes: 190 s
+# takes: 110 s
 # needs: envoy
 # root: each cluster has a network of its own
 """Follows the mesh's part of docs/guides/peering.md. Both clusters are named dc1, and their addresses overlap.
