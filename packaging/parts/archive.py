@@ -5,7 +5,7 @@ import pathlib
 
 from . import tree
 from .binary import Binary
-from .source import ROOT, Source, licences, monitoring
+from .source import ROOT, Source, monitoring
 from .tree import Entry
 
 README = """\
@@ -21,7 +21,7 @@ man/          the manual: man man/serai.1
 completions/  completion scripts for bash, zsh and fish
 monitoring/   alerts and a configuration for Prometheus, and dashboards for Grafana
 systemd/      the unit and configuration of the Debian package
-LICENSE       the licences of Serai and of all libraries in the program
+LICENSE       the licence of Serai, and the versions and licences of all libraries in the program
 
 To run Serai as a systemd service, as user serai and with the configuration in /etc/serai.d:
 
@@ -43,7 +43,7 @@ def build(binary: Binary, source: Source, out: pathlib.Path) -> pathlib.Path:
     entries = [
         Entry("bin/serai", binary.data, 0o755),
         Entry("cni/consul-cni", target="../bin/serai"),
-        Entry("LICENSE", licences()),
+        Entry("LICENSE", binary.licences),
         Entry("README", readme.encode()),
         Entry("systemd/serai.service", (ROOT / "packaging/files/serai.service").read_bytes()),
         Entry("systemd/00-defaults.hcl", (ROOT / "packaging/files/00-defaults.hcl").read_bytes()),

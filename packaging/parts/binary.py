@@ -1,32 +1,30 @@
 """The program in all packages. It is linked from the release build and contains all libraries except glibc."""
 
+import gzip
 import json
 import os
 import pathlib
+import re
 import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
 
-from . import elf, manual
+from . import contents, elf, manual, sysroot, tree
 from .source import ROOT, Failure, Source
 from .tree import Entry
 
 # Libraries of Swift that a static link needs. Objects that were compiled for shared libraries don't name them.
 # The rest of Foundation is left out, because it brings ICU's data. So the link fails if any module or package uses it.
 FOUNDATION = ["FoundationEssentials", "_FoundationCollections", "_FoundationCShims"]
-# Other libraries that are linked statically, and their Debian packages.
-ARCHIVES = {
-    "libsqlite3.a": "libsqlite3-dev",
-    "libcrypto.a": "libssl-dev",
-    "libz.a": "zlib1g-dev",
-    "libjemalloc_pic.a": "libjemalloc-dev",
-    "libstdc++.a": "libstdc++-12-dev",
-}
 SWITCHED = ["hypot", "hypotf"]
-# The only shared libraries that the program may need. Every system with glibc has them.
-EXPECTED = {"libc.so.6", "libm.so.6", "libgcc_s.so.1", "ld-linux-x86-64.so.2", "ld-linux-aarch64.so.1"}
+# The only shared libraries that the program may need. A static libgcc would not help: when Swift ends the main thread,
+# glibc loads the shared one.
+EXPECTED = {"libc.so.6", "libm.so.6", "libpthread.so.0", "libdl.so.2", "librt.so.1", "libutil.so.1"}
+EXPECTED |= {"libgcc_s.so.1", "ld-linux-x86-64.so.2", "ld-linux-aarch64.so.1"}
+# This section of the program lists its libraries. So the list is still true when another machine packages it.
+LICENCES = ".serai.licences"
 
 
 class Binary:
@@ -44,6 +42,9 @@ class Binary:
             raise Failure(f"{path} can't be packaged: {error}") from error
         if unexpected := sorted(set(self.needs.libraries) - EXPECTED):
             raise Failure(f"{path} needs {', '.join(unexpected)}; `packaging/build binary` makes one that does not")
+        if not (licences := elf.section(self.data, LICENCES)):
+            raise Failure(f"{path} does not list its libraries; `packaging/build binary` makes one that does")
+        self.licences = gzip.decompress(licences)
 
     def ask(self, *words: str) -> str:
         """What the program prints, independent of the language and the terminal here.
@@ -77,7 +78,7 @@ def run(*command: str | pathlib.Path, captured: bool = False) -> str:
 def archives() -> list[pathlib.Path]:
     """The paths of the static libraries that don't belong to Swift."""
     found = []
-    for name, package in ARCHIVES.items():
+    for name, (_, _, package) in contents.ARCHIVES.items():
         path = pathlib.Path(run("clang", f"-print-file-name={name}", captured=True).strip())
         if not path.is_absolute():
             raise Failure(f"{name} is missing: it comes with Debian's package {package}")
@@ -116,18 +117,37 @@ def runtime_without_unwinding(folder: pathlib.Path) -> list[str]:
     return sorted(map(str, folder.glob("*.a")))
 
 
+def glibc_options(root: pathlib.Path, folder: pathlib.Path) -> list[str]:
+    """Makes swiftc take glibc from `root`, and GCC's files from this machine. The linker searches `folder`."""
+    gcc = pathlib.Path(run("clang", "-print-file-name=libgcc.a", captured=True).strip()).resolve().parent
+    options = [f"--sysroot={root}", f"-B{root}/usr/lib64", f"--gcc-install-dir={gcc}"]
+    # This machine's libgcc_s needs a newer glibc. The program will load that of its own machine.
+    shutil.copy(run("clang", "-print-file-name=libgcc_s.so.1", captured=True).strip(), folder)
+    options.append("-Wl,--allow-shlib-undefined")
+    words = [word for option in options for word in ("-Xclang-linker", option)]
+    return [*words, f"-L{root}/usr/lib64", f"-L{root}/lib64"]
+
+
+def licences(objects: pathlib.Path) -> bytes:
+    swift = json.loads(run("swiftc", "-print-target-info", captured=True))
+    version = re.search(r"Swift version (\S+)", swift["compilerVersion"])
+    toolchain = pathlib.Path(swift["paths"]["runtimeResourcePath"]).parents[1]
+    return contents.describe(objects, archives(), version[1] if version else contents.UNKNOWN, toolchain).encode()
+
+
 def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
     """Links the objects of the release build again, in seconds. A separate static build would take half an hour."""
     objects = build / "serai.product/Objects.LinkFileList"
     if not objects.exists():
         raise Failure(f"there is no release build in {build}: run `make build`")
+    glibc = sysroot.find()
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
         for path in archives():
             # In this folder there are no shared libraries of the same name, which the linker would prefer.
             (folder / path.name).symlink_to(path.resolve())
-        switch = folder / "older-glibc.o"
-        run("clang", "-O2", "-c", ROOT / "packaging/files/older-glibc.c", "-o", switch)
+        older = folder / "older-glibc.o"
+        run("clang", "-O2", "-fPIC", "-c", ROOT / "packaging/files/older-glibc.c", "-o", older)
         # The C library must use the program's malloc, too, or each would free the other's blocks. Swift hides the
         # symbols of all archives from it, so this one becomes an object first.
         allocator = folder / "jemalloc.o"
@@ -139,9 +159,10 @@ def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
         # SwiftPM gives the main function this name, because tests have their own.
         options.append("--defsym=main=serai_main")
         linker = [word for option in options for word in ("-Xlinker", option)]
-        inputs = [f"@{without_unwinding(objects, folder)}", str(switch), str(allocator)]
+        inputs = [f"@{without_unwinding(objects, folder)}", str(older), str(allocator)]
         inputs += runtime_without_unwinding(folder / "runtime")
         command = ["swiftc", "-static-stdlib", "-use-ld=lld", f"-L{folder}", *inputs, *linker]
+        command += glibc_options(glibc, folder) if glibc else []
         binary = out / "serai"
         run(*command, "-o", binary)
         if not {"malloc", "free"} <= set(run("nm", "--dynamic", "--defined-only", binary, captured=True).split()):
@@ -152,4 +173,9 @@ def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
         for place in {str(objects.resolve().parents[3]), str(ROOT)}:
             data = data.replace(f"{place}/".encode(), b"/" * (len(place.encode()) + 1))
         binary.write_bytes(data)
-    return Binary(binary)
+        (folder / "licences").write_bytes(tree.compressed(licences(objects)))
+        run("objcopy", f"--add-section={LICENCES}={folder}/licences", binary)
+    program = Binary(binary)
+    if not glibc:
+        print(f"This program needs glibc {program.needs.glibc} or newer. {sysroot.ADVICE}.", file=sys.stderr)
+    return program

@@ -8,13 +8,11 @@ import tempfile
 
 from . import tree
 from .binary import Binary
-from .source import ROOT, Source, licences, monitoring
+from .source import ROOT, Source, monitoring
 from .tree import Entry
 
 FILES = ROOT / "packaging/files"
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
-# The packages of needed libraries that don't belong to glibc.
-LIBRARIES = {"libgcc_s.so.1": "libgcc-s1"}
 
 DESCRIPTION = """\
 Description: service catalog, health checks, keys and service mesh
@@ -42,7 +40,7 @@ def entries(binary: Binary, source: Source) -> list[Entry]:
         Entry("etc/serai.d/00-defaults.hcl", (FILES / "00-defaults.hcl").read_bytes()),
         Entry("etc/serai.d/serai.hcl", (FILES / "serai.hcl").read_bytes()),
         Entry("etc/needrestart/conf.d/serai.conf", (FILES / "needrestart.conf").read_bytes()),
-        Entry(f"{documents}/copyright", licences()),
+        Entry(f"{documents}/copyright", binary.licences),
         Entry(f"{documents}/changelog.gz", tree.compressed((ROOT / "CHANGELOG.md").read_bytes())),
         *monitoring_entries(),
     ]
@@ -58,15 +56,13 @@ def entries(binary: Binary, source: Source) -> list[Entry]:
 
 
 def control(binary: Binary, source: Source, size: int) -> str:
-    more = sorted(LIBRARIES[name] for name in binary.needs.libraries if name in LIBRARIES)
-    needs = ", ".join([f"libc6 (>= {binary.needs.glibc})", *more, "adduser"])
     return f"""\
 Package: serai
 Version: {source.version}
 Architecture: {ARCHITECTURES[binary.needs.machine]}
 Maintainer: Serai <serai@localhost>
 Installed-Size: {(size + 1023) // 1024}
-Depends: {needs}
+Depends: libc6 (>= {binary.needs.glibc}), libgcc-s1 | libgcc1, adduser
 Recommends: ca-certificates
 Suggests: nftables
 Section: admin
@@ -92,8 +88,8 @@ def build(binary: Binary, source: Source, out: pathlib.Path) -> pathlib.Path:
         root.mkdir()
         root.chmod(0o755)
         tree.write([*files, *about], root, source.time)
-        # One thread, because the bytes may depend on the number. xz would save a fifth, but take a minute.
-        compression = ["-Zzstd", "-z9", "--threads-max=1"]
+        # Debian 11 can't read zstd. xz would be smaller, but take a minute.
+        compression = ["-Zgzip", "-z6"]
         command = ["dpkg-deb", "--root-owner-group", *compression, "--build", str(root), str(package)]
         environment = os.environ | {"SOURCE_DATE_EPOCH": str(source.time)}
         subprocess.run(command, check=True, env=environment, stdout=subprocess.DEVNULL)

@@ -18,17 +18,25 @@ class Needs:
     glibc: str
 
 
-def read(data: bytes) -> Needs:
-    """Raises ValueError if this is not a 64-bit little-endian program for a known machine."""
-    if data[:6] != b"\x7fELF\x02\x01":
-        raise ValueError("this is no 64-bit ELF file")
-    machine = struct.unpack_from("<H", data, 18)[0]
-    if machine not in MACHINES:
-        raise ValueError(f"its machine, {machine}, is none of {', '.join(MACHINES.values())}")
+def headers(data: bytes) -> list[tuple[int, ...]]:
+    """For each section: name, type, flags, address, offset, size, link, info."""
     start = struct.unpack_from("<Q", data, 40)[0]
     size, count = struct.unpack_from("<HH", data, 58)
-    # name, type, flags, address, offset, size, link, …
-    sections = [struct.unpack_from("<IIQQQQII", data, start + index * size) for index in range(count)]
+    return [struct.unpack_from("<IIQQQQII", data, start + index * size) for index in range(count)]
+
+
+def section(data: bytes, wanted: str) -> bytes | None:
+    sections = headers(data)
+    names = sections[struct.unpack_from("<H", data, 62)[0]][4]
+    for name, _, _, _, offset, size, _, _ in sections:
+        if data.startswith(f"{wanted}\0".encode(), names + name):
+            return data[offset : offset + size]
+    return None
+
+
+def imports(data: bytes) -> tuple[list[str], list[str]]:
+    """The libraries that a program or library needs, and the versions of symbols, such as GLIBC_2.28."""
+    sections = headers(data)
 
     def name(table: int, offset: int) -> str:
         begin = sections[table][4] + offset
@@ -51,6 +59,17 @@ def read(data: bytes) -> Needs:
                     versions.append(name(link, text))
                     place += step
                 library += following
+    return libraries, versions
+
+
+def read(data: bytes) -> Needs:
+    """Raises ValueError if this is not a 64-bit little-endian program for a known machine."""
+    if data[:6] != b"\x7fELF\x02\x01":
+        raise ValueError("this is no 64-bit ELF file")
+    machine = struct.unpack_from("<H", data, 18)[0]
+    if machine not in MACHINES:
+        raise ValueError(f"its machine, {machine}, is none of {', '.join(MACHINES.values())}")
+    libraries, versions = imports(data)
     glibc = [match[1] for version in versions if (match := re.fullmatch(r"GLIBC_([\d.]+)", version))]
     if not glibc:
         raise ValueError("it does not use glibc")

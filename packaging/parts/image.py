@@ -1,4 +1,4 @@
-"""The container image, made without a daemon. It contains the program, and glibc and the CA certificates from Debian.
+"""The container image, made without a daemon. It contains the program, and Debian's glibc, nft and CA certificates.
 
 The archive is an OCI layout, with the list beside it that older versions of `docker load` ask for.
 """
@@ -8,60 +8,92 @@ import hashlib
 import json
 import pathlib
 import subprocess
+import tempfile
 from typing import Any
 
-from . import tree
+from . import elf, tree
 from .binary import Binary
-from .deb import ARCHITECTURES, FILES, LIBRARIES, monitoring_entries
-from .source import ROOT, Failure, Source, licences
+from .deb import ARCHITECTURES, FILES, monitoring_entries
+from .source import ROOT, Failure, Source
 from .tree import Entry
 
 # The user that owns the data. A volume stores only the number.
 USER = 8300
 DATA = "var/lib/serai"
 PORTS = ["8300/tcp", "8500/tcp", "8501/tcp", "8502/tcp", "8503/tcp", "8600/tcp", "8600/udp"]
+PACKAGES = ["base-files", "ca-certificates", "libc6", "libgcc-s1"]
+# Transparent proxies need nft.
+PACKAGES += ["nftables", "netbase", "libnftables1", "libnftnl11", "libmnl0", "libxtables12", "libjansson4", "libgmp10"]
+PACKAGES += ["libedit2", "libtinfo6", "libbsd0", "libmd0"]
 
 
-def unpacked(package: str) -> pathlib.Path:
-    """Downloads a Debian package once. Files on this machine are not used: somebody may have changed them."""
-    apt = ["apt-get", "--quiet=2", "-o", "APT::Sandbox::User=root", "download", package]
-    cache = ROOT / ".build/debian"
+def unpacked(packages: list[str]) -> dict[str, pathlib.Path]:
+    """Downloads Debian packages once. Files on this machine are not used: somebody may have changed them."""
+    apt = ["apt-get", "--quiet=2", "-o", "APT::Sandbox::User=root", "download"]
+    cache = ROOT / ".build/image"
     cache.mkdir(parents=True, exist_ok=True)
     try:
-        # 'ADDRESS' FILE SIZE HASH
-        offer = subprocess.run([*apt, "--print-uris"], check=True, stdout=subprocess.PIPE, text=True, cwd=cache).stdout
-        file = cache / offer.split()[1]
-        folder = file.with_suffix("")
-        if not folder.exists():
-            subprocess.run(apt, check=True, cwd=cache)
-            subprocess.run(["dpkg-deb", "--extract", file, folder], check=True)
-            file.unlink()
-    except (OSError, IndexError, subprocess.CalledProcessError) as error:
-        raise Failure(f"apt can't fetch {package} for the image, see above; try `apt-get update`") from error
-    return folder
+        with tempfile.TemporaryDirectory(dir=cache) as work:
+            # Each line is: 'ADDRESS' PACKAGE_VERSION_ARCHITECTURE.deb SIZE HASH
+            offers = subprocess.check_output([*apt, "--print-uris", *packages], text=True, cwd=work)
+            files = sorted(line.split()[1] for line in offers.splitlines())
+            roots = {file.partition("_")[0]: cache / file.removesuffix(".deb") for file in files}
+            if missing := [package for package in packages if not roots[package].exists()]:
+                subprocess.run([*apt, *missing], check=True, cwd=work)
+            for name in missing:
+                subprocess.run(["dpkg-deb", "--raw-extract", f"{roots[name].name}.deb", name], check=True, cwd=work)
+                pathlib.Path(work, name).rename(roots[name])
+    except (OSError, LookupError, subprocess.CalledProcessError) as error:
+        raise Failure(f"apt can't fetch the packages of the image ({error}); try `apt-get update`") from error
+    return roots
+
+
+def libraries(wanted: list[str], roots: list[pathlib.Path]) -> dict[str, bytes]:
+    """These shared libraries, and all that they need, by their paths."""
+    offered = {path.name: (root, path) for root in roots for path in sorted(root.glob("**/*-linux-gnu/*.so.*"))}
+    found: dict[str, bytes] = {}
+    waiting = list(wanted)
+    while waiting:
+        name = waiting.pop()
+        if name not in offered:
+            raise Failure(f"the image needs {name}: add its Debian package to PACKAGES in {__file__}")
+        root, path = offered[name]
+        if (place := str(path.relative_to(root))) not in found:
+            found[place] = path.read_bytes()
+            waiting += elf.imports(found[place])[0]
+    return found
+
+
+def about(package: str, root: pathlib.Path) -> list[Entry]:
+    """The licence of a package, and its version where scanners of images look for it."""
+    documents = root / "usr/share/doc" / package
+    if documents.is_symlink():
+        # Packages from the same source share one file with their licence.
+        other = documents.readlink().name
+        documents = unpacked([other])[other] / "usr/share/doc" / other
+    return [
+        Entry(f"usr/share/doc/{package}/copyright", (documents / "copyright").read_bytes()),
+        Entry(f"var/lib/dpkg/status.d/{package}", (root / "DEBIAN/control").read_bytes()),
+    ]
 
 
 def base(binary: Binary) -> list[Entry]:
     """The files that the program needs from the system."""
-    found = []
-    wanted = {pathlib.PurePath(binary.needs.interpreter).name, *binary.needs.libraries}
-    for package in sorted({LIBRARIES.get(name, "libc6") for name in wanted}):
-        root = unpacked(package)
-        for path in sorted(root.rglob("*.so.*")):
-            if path.name in wanted and path.parent.name != "lib64":
-                found.append(Entry(str(path.relative_to(root)), path.read_bytes(), 0o755))
-                wanted.remove(path.name)
-                if path.name in binary.needs.interpreter:
-                    found.append(Entry(binary.needs.interpreter.lstrip("/"), target=f"/{path.relative_to(root)}"))
-        documents = root / "usr/share/doc" / package
-        if documents.is_symlink():
-            # Packages from the same source share one file with their licence.
-            other = documents.readlink().name
-            documents = unpacked(other) / "usr/share/doc" / other
-        found.append(Entry(f"usr/share/doc/{package}/copyright", (documents / "copyright").read_bytes()))
-    if wanted:
-        raise Failure(f"Debian's packages hold no {', '.join(sorted(wanted))} for the image")
-    authorities = sorted(unpacked("ca-certificates").rglob("*.crt"))
+    roots = unpacked(PACKAGES)
+    nft = (roots["nftables"] / "usr/sbin/nft").read_bytes()
+    loader = pathlib.PurePath(binary.needs.interpreter).name
+    shared = libraries([loader, *binary.needs.libraries, *elf.imports(nft)[0]], list(roots.values()))
+    found = [Entry(path, data, 0o755) for path, data in {"usr/bin/nft": nft, **shared}.items()]
+    found += [Entry(binary.needs.interpreter[1:], target=f"/{path}") for path in shared if path.endswith(loader)]
+    # nft looks up words such as `tcp` there.
+    found.append(Entry("etc/protocols", (roots["netbase"] / "etc/protocols").read_bytes()))
+    # The packages' own files refer to these texts.
+    for path in (roots["base-files"] / "usr/share/common-licenses").iterdir():
+        found.append(Entry(f"usr/share/common-licenses/{path.name}", path.read_bytes()))
+    found.append(Entry("etc/os-release", (roots["base-files"] / "usr/lib/os-release").read_bytes()))
+    for package, root in roots.items():
+        found += about(package, root)
+    authorities = sorted(roots["ca-certificates"].rglob("*.crt"))
     users = f"root:x:0:0:root:/:/sbin/nologin\nserai:x:{USER}:{USER}::/{DATA}:/sbin/nologin\n"
     return [
         *found,
@@ -77,7 +109,7 @@ def own(binary: Binary) -> list[Entry]:
     return [
         Entry("usr/bin/serai", binary.data, 0o755),
         Entry("usr/bin/consul", target="serai"),
-        Entry("usr/share/doc/serai/copyright", licences()),
+        Entry("usr/share/doc/serai/copyright", binary.licences),
         Entry("etc/serai.d/serai.hcl", (FILES / "serai.hcl").read_bytes()),
         *monitoring_entries(),
         tree.folder(DATA, 0o750, USER),
@@ -124,11 +156,16 @@ def build(binary: Binary, source: Source, out: pathlib.Path) -> pathlib.Path:
     described = [layout.add("layer.v1.tar+gzip", tree.compressed(layer)) for layer in layers]
     config = layout.add("config.v1+json", text(configuration))
     manifest = layout.add("manifest.v1+json", text({"schemaVersion": 2, "config": config, "layers": described}))
-    name = f"serai:{source.version.replace('+', '-')}"
-    manifest["annotations"] = {"org.opencontainers.image.ref.name": name}
-    layout.entries.append(Entry("index.json", text({"schemaVersion": 2, "manifests": [manifest]})))
+    name = f"serai:{source.tag}"
+    # containerd takes only full names. Docker, which can keep its images there, means the first by `serai`.
+    names = {name: f"docker.io/library/{name}", f"localhost/{name}": f"localhost/{name}"}
+    manifests = [
+        manifest | {"annotations": {"org.opencontainers.image.ref.name": short, "io.containerd.image.name": full}}
+        for short, full in names.items()
+    ]
+    layout.entries.append(Entry("index.json", text({"schemaVersion": 2, "manifests": manifests})))
     paths = ["blobs/" + blob["digest"].replace(":", "/") for blob in (config, *described)]
-    older = [{"Config": paths[0], "RepoTags": [name], "Layers": paths[1:]}]
+    older = [{"Config": paths[0], "RepoTags": list(names), "Layers": paths[1:]}]
     layout.entries.append(Entry("manifest.json", text(older)))
     archive = out / f"serai-{source.version}-oci-{ARCHITECTURES[binary.needs.machine]}.tar"
     archive.write_bytes(tree.tar(layout.entries, source.time))

@@ -5,12 +5,9 @@ import datetime
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-# The Debian packages with the libraries that are linked statically.
-LINKED = ["libsqlite3-dev", "libssl-dev", "zlib1g-dev", "libjemalloc-dev", "libstdc++-12-dev"]
 
 
 class Failure(Exception):
@@ -23,6 +20,11 @@ class Source:
     version: str
     # The time of every file in a package, in seconds since 1970.
     time: int
+
+    @property
+    def tag(self) -> str:
+        """The version of the image, in which `+` is not allowed."""
+        return self.version.replace("+", "-")
 
 
 def git(*arguments: str) -> str | None:
@@ -58,17 +60,3 @@ def read_source(version: str | None = None) -> Source:
     if not re.fullmatch(r"\d+(\.\d+)*(\+\d+)?", version):
         raise Failure(f"{version} is no version: digits with dots between, as 0.1.0, are wanted")
     return Source(version, time)
-
-
-def licences() -> bytes:
-    """The licences of Serai and of everything that is linked into it."""
-    # .build/release can be a link to a build folder elsewhere.
-    packages = (ROOT / ".build/release").resolve().parents[1] / "checkouts"
-    swift = pathlib.Path(shutil.which("swiftc") or "swiftc").resolve().parents[1] / "share/swift"
-    libraries = [pathlib.Path("/usr/share/doc") / name for name in LINKED]
-    texts = [(ROOT / "LICENSE").read_text()]
-    for folder in [*sorted(packages.glob("*")), swift, *libraries]:
-        for file in sorted(folder.glob("*")):
-            if file.is_file() and re.match(r"(licen[cs]e|notice|copying|copyright)\b", file.name, re.IGNORECASE):
-                texts.append(f"{'=' * 80}\n{folder.name}: {file.name}\n\n{file.read_text(errors='replace')}")
-    return "\n".join(texts).encode()

@@ -9,7 +9,7 @@ import stat
 import zipfile
 
 from .binary import Binary
-from .source import ROOT, Source, licences, monitoring
+from .source import ROOT, Source, monitoring
 
 
 def tag(binary: Binary) -> str:
@@ -38,7 +38,7 @@ def build(binary: Binary, source: Source, out: pathlib.Path) -> pathlib.Path:
     files = {
         f"{name}.data/scripts/serai": (binary.data, 0o755),
         **{f"{name}.data/data/share/serai/monitoring/{file}": (data, 0o644) for file, data in monitoring().items()},
-        f"{about}/LICENSE": (licences(), 0o644),
+        f"{about}/LICENSE": (binary.licences, 0o644),
         f"{about}/METADATA": (metadata(source), 0o644),
         f"{about}/WHEEL": (tags.encode(), 0o644),
     }

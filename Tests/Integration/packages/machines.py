@@ -12,13 +12,18 @@ from collections.abc import Callable, Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 WORK = ROOT / ".build/packages"
-PACKAGES = ["adduser", "ca-certificates", "dbus", "git", "man-db", "needrestart", "python3-venv", "systemd-sysv"]
+PACKAGES = ["adduser", "ca-certificates", "dbus", "git", "man-db", "needrestart", "python3-venv", "systemd-sysv", "rpm"]
 PLAIN = ["env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/tmp", "LC_ALL=C.UTF-8"]
 PLAIN += ["DEBIAN_FRONTEND=noninteractive"]
 
 
 class Wrong(Exception):
     """What is not as its users may expect."""
+
+
+def check(holds: object, what: str) -> None:
+    if not holds:
+        raise Wrong(what)
 
 
 def run(*command: str | os.PathLike[str], fails: bool = False, seconds: float = 300, text: str = "") -> str:
