@@ -24,7 +24,7 @@ PROXY ?= envoy
 OPTIMIZED ?= 0
 
 .PHONY: debug up down mesh-demo platform platform-down \
-    test test-due test-all test-nomad test-providers test-platform test-migration verify chaos bench bench-agents soak simulate acceptance lint format pictures package dist \
+    test test-due test-all test-nomad test-providers test-kubernetes test-platform test-migration verify chaos bench bench-agents soak simulate acceptance lint format pictures package dist \
     debug-all build build-all needs-build needs-test needs-core needs-due needs-all needs-bench needs-chaos clean
 
 debug: needs-build
@@ -118,6 +118,11 @@ test-nomad: needs-test build
 test-providers: needs-test build
 	Tests/Integration/providers/run
 
+# The chart and the image on a real Kubernetes with two nodes. It needs root, cgroup v1 and micromamba.
+test-kubernetes: needs-test $(if $(SERAI)$(IMAGE),,build)
+	@.ci/need containernetworking-plugins iptables
+	Tests/Integration/kubernetes/run
+
 # A real Vault, OpenTofu and Traefik, and the whole platform. scripts/fetch-conda installs the programs.
 test-platform: needs-test build
 	@.ci/need containernetworking-plugins iptables
@@ -186,6 +191,7 @@ acceptance:
 	scripts/acceptance $(if $(MINUTES),--minutes $(MINUTES))
 
 package: build
+	@.ci/need rpm
 	packaging/build
 
 dist: package

@@ -88,6 +88,7 @@ let modules: [Module] = [
         path: "Operations/Diagnosis",
         imports: ["Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy"],
         testImports: ["Protocol", "HCL"], optimized: false),
+    Module(path: "Kubernetes/KubeMapping", imports: ["JSON", "Units"], optimized: false),
     // I/O
     Module(path: "System/Files", imports: ["Units"], products: [swiftSystem]),
     Module(path: "System/Processes", imports: ["Units", "Files"], optimized: false),
@@ -142,6 +143,13 @@ let modules: [Module] = [
         path: "Migration/ConsulGossip", imports: ["Units", "MessagePack", "Cryptography"],
         products: [nioCore, nioPosix, logging],
         optimized: false),
+    Module(
+        path: "Network/WebServer", imports: ["Threads"], products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
+        testImports: ["WebClient"], optimized: false),
+    Module(
+        path: "Kubernetes/KubeClient",
+        imports: ["APIClient", "Files", "JSON", "KubeMapping", "Sockets", "Units", "WebClient"],
+        products: [nioCore, nioPosix, nioSSL, logging], testImports: ["Cryptography"], optimized: false),
     // interface
     Module(
         path: "Cluster/ClusterAPI",
@@ -226,7 +234,7 @@ let modules: [Module] = [
         path: "Cluster/Peering",
         imports: [
             "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "Files", "Cryptography", "Certificates",
-            "Transport", "ClusterAPI", "Audit", "NodeParts", "Federation",
+            "Transport", "ClusterAPI", "Audit", "NodeParts", "Federation", "MeshCA",
         ], products: [nioCore, nioSSL, logging], testProducts: [nioPosix]),
     Module(
         path: "Cluster/Server",
@@ -293,6 +301,10 @@ let modules: [Module] = [
             "Units", "JSON", "APIModel", "Cryptography", "Certificates", "ConsulGossip", "ClusterAPI", "LocalAgent",
             "CDescriptors", "ConsulRecords", "Files", "HCL",
         ], products: [nioCore], optimized: false),
+    Module(
+        path: "Kubernetes/KubeNode",
+        imports: ["ClusterAPI", "Files", "JSON", "KubeClient", "KubeMapping", "LocalAgent", "Protocol", "Units"],
+        products: [nioCore, nioPosix, logging], tested: false, optimized: false),
     // front ends
     Module(path: "FrontEnds/WebUI", tested: false, kind: .c),
     Module(
@@ -394,6 +406,11 @@ let modules: [Module] = [
         imports: ["Units", "JSON", "APIModel", "MeshPolicy", "Threads", "APIClient", "APIAnswers"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testImports: ["Certificates"]),
+    Module(
+        path: "Kubernetes/KubeController",
+        imports: [
+            "APIClient", "Certificates", "Cryptography", "JSON", "KubeClient", "KubeMapping", "Units", "WebServer",
+        ], products: [nioCore, nioSSL, logging], testImports: ["AccessPolicy", "Filter"], optimized: false),
     // whole
     Module(
         path: "Program/AgentConfig",
@@ -416,7 +433,7 @@ let modules: [Module] = [
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "ConsulGossip",
             "ConsulTakeover", "ConsulImport", "Migration", "Statsd", "Files", "Sockets", "APIModel", "RestorePreview",
-            "Allocator", "Fairness", "Federation", "Peering",
+            "Allocator", "Fairness", "Federation", "Peering", "KubeClient", "KubeMapping", "KubeNode",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),
@@ -439,6 +456,17 @@ let modules: [Module] = [
             "Terminal", "Files", "APIModel", "Sockets", "ConsulRecords",
         ], products: [arguments, nioPosix, logging, nioCore], tested: false, optimized: false),
     Module(
+        path: "Kubernetes/KubeSidecar",
+        imports: [
+            "APIClient", "Files", "GRPC", "JSON", "KubeClient", "KubeMapping", "MeshCommands", "Processes", "Protocol",
+            "Units", "WebClient", "WebServer",
+        ], products: [nioCore, nioPosix, nioSSL, logging, protobuf], optimized: false),
+    Module(
+        path: "Kubernetes/KubeCommands",
+        imports: [
+            "APIClient", "Files", "KubeClient", "KubeController", "KubeMapping", "KubeSidecar", "Terminal", "Units",
+        ], products: [nioCore, logging, arguments], tested: false, optimized: false),
+    Module(
         path: "Program/serai",
         imports: [
             "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry",
@@ -447,7 +475,7 @@ let modules: [Module] = [
             "AWS", "Backups", "RestorePreview", "Admission",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "NodeParts", "Server", "SnapshotArchive", "AgentConfig", "Agent", "Terminal",
-            "MeshCommands", "ConsulImport", "MigrationCommands", "Files", "HTTPAPI", "APIAnswers",
+            "MeshCommands", "ConsulImport", "MigrationCommands", "Files", "HTTPAPI", "APIAnswers", "KubeCommands",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testImports: ["Compatibility", "HTTPAPI"], optimized: false, kind: .executable),

@@ -450,7 +450,7 @@ AREAS: list[Area] = [keys, catalog, dns, mesh, access, agent]
 WITHOUT_ROW = {
     r"GET /(ui/\*)?|\S+ /v1/(status|operator/(autopilot|backups|cluster-key|keyring|raft|servers)).*"
     r"|GET /v1/\w+/datacenters"
-    r"|\S+ /v1/agent/(force-leave|host|join|leave|members|metrics|monitor|reload|self|token|top|version).*"
+    r"|\S+ /v1/agent/(force-leave|host|join|leave|members|metrics|monitor|ready|reload|self|token|top|version).*"
     r"|GET /v1/internal/(debug/.*|server|acl/agent|ui/metrics-proxy/\*)": "about processes, not about rows",
     r"\S+ /v1/(agent/connect/(ca/.*|xds)|connect/ca/.*|internal/connect/.*|internal/ui/certificates/\*)"
     r"|\S+ /v1/acl/(bootstrap|replication|templated-polic.*)|GET /v1/internal/acl/(caller|index)": "of a fixed size",

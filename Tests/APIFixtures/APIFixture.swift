@@ -203,6 +203,7 @@ public final class FakeProcess: ProcessAPI {
 
     private let state = Mutex(State())
     public var asked: [String] { self.state.withLock { $0.asked } }
+    public func whyNotReady() async -> String? { nil }
     public var ended: Int { self.state.withLock { $0.ended } }
 
     public func refuse() { self.state.withLock { $0.isFull = true } }

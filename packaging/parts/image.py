@@ -157,15 +157,15 @@ def build(binary: Binary, source: Source, out: pathlib.Path) -> pathlib.Path:
     config = layout.add("config.v1+json", text(configuration))
     manifest = layout.add("manifest.v1+json", text({"schemaVersion": 2, "config": config, "layers": described}))
     name = f"serai:{source.tag}"
-    # containerd takes only full names. Docker, which can keep its images there, means the first by `serai`.
-    names = {name: f"docker.io/library/{name}", f"localhost/{name}": f"localhost/{name}"}
-    manifests = [
-        manifest | {"annotations": {"org.opencontainers.image.ref.name": short, "io.containerd.image.name": full}}
-        for short, full in names.items()
-    ]
-    layout.entries.append(Entry("index.json", text({"schemaVersion": 2, "manifests": manifests})))
+    # containerd takes only full names. Docker and the kubelet mean this one by `serai`.
+    # A second entry in the index would break `skopeo copy oci-archive:FILE`.
+    manifest["annotations"] = {
+        "org.opencontainers.image.ref.name": name,
+        "io.containerd.image.name": f"docker.io/library/{name}",
+    }
+    layout.entries.append(Entry("index.json", text({"schemaVersion": 2, "manifests": [manifest]})))
     paths = ["blobs/" + blob["digest"].replace(":", "/") for blob in (config, *described)]
-    older = [{"Config": paths[0], "RepoTags": list(names), "Layers": paths[1:]}]
+    older = [{"Config": paths[0], "RepoTags": [name], "Layers": paths[1:]}]
     layout.entries.append(Entry("manifest.json", text(older)))
     archive = out / f"serai-{source.version}-oci-{ARCHITECTURES[binary.needs.machine]}.tar"
     archive.write_bytes(tree.tar(layout.entries, source.time))

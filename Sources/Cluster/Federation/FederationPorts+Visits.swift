@@ -7,25 +7,9 @@ import Units
 extension FederationPorts {
     /// The first of a cluster's addresses at which a server with a leader responds.
     public func find(_ link: Link, advice: String) async throws(ClusterError) -> String {
-        var failures: [String] = []
-        let found: String? = await withTaskGroup(of: (address: String, failure: String?).self) { group in
-            for address in link.dialed {
-                group.addTask {
-                    do throws(ClusterError) {
-                        let ping = PeerRequest(.ping, NoContent())
-                        let _: NoContent = try await self.visit(link, at: address, ping, timeout: .seconds(4))
-                        return (address, nil)
-                    } catch {
-                        return (address, "\(error)")
-                    }
-                }
-            }
-            defer { group.cancelAll() }
-            for await (address, failure) in group {
-                guard let failure else { return address }
-                failures.append(failure)
-            }
-            return nil
+        let (found, failures): (String?, [String]) = await Link.first(of: link.dialed) { address in
+            let ping = PeerRequest(.ping, NoContent())
+            let _: NoContent = try await self.visit(link, at: address, ping, timeout: .seconds(4))
         }
         if let found { return found }
         throw .refused(
@@ -47,5 +31,29 @@ extension FederationPorts {
             throw .refused(.unavailable, error.text(at: address))
         }
         return try response.linkMessage()
+    }
+}
+
+extension Link {
+    /// Tries all addresses at once. Returns the first that succeeds, and the failures before it.
+    public static func first(of addresses: [String], _ attempt: @escaping @Sendable (String) async throws -> Void) async
+        -> (String?, [String])
+    {
+        var failures: [String] = []
+        let found: String? = await withTaskGroup(of: (address: String, failure: String?).self) { group in
+            for address in addresses {
+                group.addTask {
+                    do { try await attempt(address) } catch { return (address, "\(error)") }
+                    return (address, nil)
+                }
+            }
+            defer { group.cancelAll() }
+            for await (address, failure) in group {
+                guard let failure else { return address }
+                failures.append(failure)
+            }
+            return nil
+        }
+        return (found, failures)
     }
 }

@@ -1,6 +1,7 @@
 import ClusterAPI
 import Federation
 import FoundationEssentials
+import Logging
 import NodeParts
 import Protocol
 import Registry
@@ -28,23 +29,10 @@ extension Channel {
 
     /// The first address at which a server with a quorum responds.
     private func choose(among addresses: Set<String>) async -> String? {
-        await withTaskGroup(of: (address: String, failure: String?).self) { group in
-            for address in addresses {
-                group.addTask {
-                    do throws(ClusterError) { try await self.greet(address) } catch { return (address, "\(error)") }
-                    return (address, nil)
-                }
-            }
-            defer { group.cancelAll() }
-            var failures: [String] = []
-            for await (address, failure) in group {
-                guard let failure else { return address }
-                failures.append(failure)
-            }
-            // A server that has refused says more than one that is down.
-            self.with { $0.failure = failures.max { $0.utf8.count < $1.utf8.count } ?? "" }
-            return nil
-        }
+        let (found, failures): (String?, [String]) = await Link.first(of: Array(addresses)) { try await self.greet($0) }
+        // A server that has refused says more than one that is down.
+        if found == nil { self.with { $0.failure = failures.max { $0.utf8.count < $1.utf8.count } ?? "" } }
+        return found
     }
 
     /// Returns at the first failure. Greetings have their own connection, so they tell a silent server from a slow line.
@@ -153,6 +141,16 @@ extension Channel {
         guard self.ports.isLeader, let link = self.record.link else { return }
         let exists: Bool? = try? await self.ports.visit(
             link, at: address, PeerMethod.exists.request(link.id), timeout: .seconds(4))
-        if exists == false { await self.change { record, _ in record.end() } }
+        guard exists == false else { return }
+        let name: String = self.record.name
+        // The write closes this channel and cancels its task, so the line comes first.
+        let wasLogged: Bool = self.with { exchange(&$0.hasLoggedEnd, with: true) }
+        if !wasLogged {
+            self.log.logger.notice("a peer has deleted its peering", metadata: ["peer": "\(name)"])
+        }
+        let failure: String? = await self.ports.change(self.record, by: Place.of(peer: name)) { record, _ in
+            record.end()
+        }
+        if let failure { self.log.warn(.end, of: name, "the peer has deleted it, but that was not stored: \(failure)") }
     }
 }

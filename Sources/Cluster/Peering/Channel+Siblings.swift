@@ -57,10 +57,15 @@ extension Channel {
                 await Self.pause(.milliseconds(300))
                 continue
             }
-            try? self.imports.take(Array(response.body), age: age) {
-                guard mayTake(), self.imports.rows.map({ age < $0.age + .seconds(1) }) ?? true else { return false }
-                self.with { $0.source = (sibling, SystemClock.now()) }
-                return true
+            do throws(ClusterError) {
+                try self.imports.take(Array(response.body), age: age) {
+                    guard mayTake(), self.imports.rows.map({ age < $0.age + .seconds(1) }) ?? true else { return false }
+                    self.with { $0.source = (sibling, SystemClock.now()) }
+                    return true
+                }
+            } catch {
+                self.log.warn(.sibling, of: self.record.name, "from the server \(sibling), \(error)")
+                await Self.pause(.seconds(1))
             }
             await Self.pause(Self.round)
         }

@@ -19,7 +19,10 @@ final class Channel: Sendable {
         var failure: String = ""
         /// Why the peer has not taken this side's rows.
         var pushFailure: String = ""
+        /// Why the record lacks the peer's last facts. Each greeting renews it.
+        var unstored: (reason: String, at: Instant)?
         var leftOut: [String] = []
+        var hasLoggedEnd: Bool = false
         var requests: Int = 0
         /// The peer's bytes and writes so far are paid for at these times.
         var bytesPaid: Instant = .start
@@ -49,10 +52,12 @@ final class Channel: Sendable {
     let ports: any FederationPorts
     let imports: Imports
     let pool: PeerPool
+    let log: PeeringLog
     private let shared: Shared
     private let worker: Worker
 
-    init(_ record: PeeringRecord, _ ports: any FederationPorts, files: ImportFiles) {
+    init(_ record: PeeringRecord, _ ports: any FederationPorts, files: ImportFiles, log: PeeringLog) {
+        self.log = log
         let shared = Shared(record)
         (self.ports, self.shared, self.worker) = (ports, shared, Worker(peer: record.name))
         self.pool = ports.pool(
@@ -94,7 +99,7 @@ final class Channel: Sendable {
                 .flatMap { PeeringRecord($0) }
             guard let stored, stored.isSame(as: self.record), !Task.isCancelled else { throw Self.ended }
             let set: ExportSet = try await self.worker.run { exporter in
-                exporter.update(from: registry)
+                exporter.update(from: registry, isLinked: !self.ports.otherDatacenters.isEmpty)
                 self.with { [leftOut = exporter.leftOut] in $0.leftOut = leftOut }
                 return exporter.set
             }
@@ -152,29 +157,51 @@ final class Channel: Sendable {
     static func pause(_ time: Nanoseconds) async { try? await Task.sleep(nanoseconds: time.rawValue) }
 
     /// Stores what has changed. A peer gets 16 log entries at once, and then one in a minute.
-    func learn(_ facts: PeerFacts) async {
-        guard let registry = self.ports.currentView?.registry else { return }
+    /// - Parameter facts: nil if they can't be read.
+    func learn(_ facts: PeerFacts?) async {
+        let failure: String? = await self.store(facts)
+        guard let failure else { return self.with { $0.unstored = nil } }
+        if Task.isCancelled { return }
+        let reason: String = "the peer's old roots, keys and addresses stay in use: \(failure)"
+        self.with { $0.unstored = (reason, SystemClock.now()) }
+        self.log.warn(.facts, of: self.record.name, reason)
+    }
+
+    /// - Returns: the failure.
+    private func store(_ facts: PeerFacts?) async -> String? {
+        guard let registry = self.ports.currentView?.registry else { return nil }
         let known: PeeringRecord = self.record
+        guard let facts, facts.isWellFormed, facts.link.cluster == known.link?.cluster, facts.link.id == known.peerID
+        else { return "its message is malformed" }
         var record: PeeringRecord = known
         record.learn(facts, in: registry)
-        guard record != known else { return }
+        guard record != known else { return nil }
         let mayWrite: Bool = self.with { state in
             let now: Instant = SystemClock.now()
             if state.writesPaid.since(now) > .seconds(15 * 60) { return false }
             state.writesPaid = max(state.writesPaid, now) + .seconds(60)
             return true
         }
-        if mayWrite { await self.change { $0.learn(facts, in: $1) } }
+        guard mayWrite else { return "it changes them too often. One change in a minute is stored" }
+        return await self.ports.change(known, by: Place.of(peer: known.name)) { $0.learn(facts, in: $1) }
     }
+}
 
-    /// The next message of the peer repeats a change that has failed.
-    func change(_ edit: (inout PeeringRecord, Registry) -> Void) async {
-        let known: PeeringRecord = self.record
-        _ = try? await DocumentStore(self.ports, by: Place.of(peer: known.name)).change(peering: known.name) {
-            stored, registry in
-            guard var record = stored, record.isSame(as: known) else { return }
-            edit(&record, registry)
-            stored = record
+extension FederationPorts {
+    /// Changes the record unless it has been closed or replaced.
+    /// - Returns: the failure.
+    func change(_ known: PeeringRecord, by author: String?, _ edit: (inout PeeringRecord, Registry) -> Void) async
+        -> String?
+    {
+        do throws(ClusterError) {
+            try await DocumentStore(self, by: author).change(peering: known.name) { stored, registry in
+                guard var record = stored, record.isSame(as: known) else { return }
+                edit(&record, registry)
+                stored = record
+            }
+            return nil
+        } catch {
+            return "\(error)"
         }
     }
 }

@@ -49,14 +49,29 @@ actor ImportFiles {
         }
     }
 
+    private func removeFiles(besides ids: Set<String>) async {
+        let directory: String = self.directory
+        do {
+            try await self.run { () throws -> Void in
+                guard Folder.exists(directory) else { return }
+                var failure: FileFailure?
+                for name in try Folder.names(in: directory) where !ids.contains(name) {
+                    let path: String = "\(directory)/\(name)"
+                    if unlink(path) != 0 { failure = FileFailure("unlink", path) }
+                }
+                if let failure { throw failure }
+            }
+        } catch {
+            self.logger.warning("can't remove the saved services of a former peer", metadata: ["reason": "\(error)"])
+        }
+    }
+
     /// Writes what has changed, and removes the files of other peerings.
     func save(_ all: [String: Imports], isLast: Bool = false) async {
         let (directory, ids): (String, Set<String>) = (self.directory, Set(all.keys))
         if exchange(&self.kept, with: ids) != ids {
             self.saved = self.saved.filter { ids.contains($0.key) }
-            try? await self.run {
-                for name in try Folder.names(in: directory) where !ids.contains(name) { unlink("\(directory)/\(name)") }
-            }
+            await self.removeFiles(besides: ids)
         }
         for (id, imports) in all {
             guard let rows = imports.rows else { continue }

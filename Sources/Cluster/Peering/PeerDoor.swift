@@ -83,7 +83,8 @@ public struct PeerDoor: LinkHandler {
             guard request.target == channel.record.id, request.body.count <= 64 << 10 else {
                 throw PeeringRecord.wrongToken
             }
-            if let facts: PeerFacts = LinkJSON.value(request.body) { await channel.learn(facts) }
+            let facts: PeerFacts? = LinkJSON.value(request.body)
+            if !request.body.isEmpty { await channel.learn(facts) }
             return LinkJSON.bytes(channel.ports.facts(for: channel.record, in: registry))[...]
         case .pull: return try await channel.exports(since: request.target)[...]
         case .rest:

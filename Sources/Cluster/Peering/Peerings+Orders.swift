@@ -2,6 +2,7 @@ import Certificates
 import ClusterAPI
 import Federation
 import Logging
+import MeshCA
 import Protocol
 import Registry
 import Transport
@@ -82,7 +83,7 @@ extension Peerings {
 
     public func delete(_ name: String, _ store: DocumentStore) async throws(ClusterError) {
         var deleted: PeeringRecord?
-        try await self.change(name, store) { stored, _ in deleted = stored.take() }
+        try await self.change(name, store, deletesUnreadable: true) { stored, _ in deleted = stored.take() }
         // A peer that dials finds out by itself.
         guard let deleted, deleted.dials, deleted.isOpen, self.isEnabled, let link = deleted.link else { return }
         do throws(ClusterError) {
@@ -104,11 +105,12 @@ extension Peerings {
 
     /// This server has the result when this returns, unless it loses its leader.
     func change(
-        _ name: String, _ store: DocumentStore, _ edit: (inout PeeringRecord?, Registry) throws(ClusterError) -> Void
+        _ name: String, _ store: DocumentStore, deletesUnreadable: Bool = false,
+        _ edit: (inout PeeringRecord?, Registry) throws(ClusterError) -> Void
     )
         async throws(ClusterError)
     {
-        try await store.change(peering: name, edit)
+        try await store.change(peering: name, deletesUnreadable: deletesUnreadable, edit)
         _ = try? await self.ports.view(.default, timeout: .seconds(2))
         _ = self.channels
     }
@@ -128,12 +130,16 @@ extension Peerings {
 }
 
 extension DocumentStore {
-    func change(peering name: String, _ edit: (inout PeeringRecord?, Registry) throws(ClusterError) -> Void)
+    func change(
+        peering name: String, deletesUnreadable: Bool = false,
+        _ edit: (inout PeeringRecord?, Registry) throws(ClusterError) -> Void
+    )
         async throws(ClusterError)
     {
         let outcome: Outcome = try await self.change(Registry.peeringKind, name) {
             document, registry throws(ClusterError) in
             let before: PeeringRecord? = document.flatMap { PeeringRecord($0) }
+            if deletesUnreadable, document != nil, before == nil { return .delete }
             var after: PeeringRecord? = before
             try edit(&after, registry)
             if after == before { return .keep }

@@ -3,6 +3,7 @@ import ClusterAPI
 import Federation
 import FoundationEssentials
 import Logging
+import MeshCA
 import MeshPolicy
 import Protocol
 import Registry
@@ -16,12 +17,14 @@ public final class Peerings: PeeringAPI {
     let isEnabled: Bool
     let logger: Logger
     let warnings = LogThrottle()
+    private let log: PeeringLog
     private let files: ImportFiles
     /// The version is the index of the documents, and `.max` after the stop.
     private let last: Mutex<(version: UInt64, channels: [String: Channel])?> = Mutex(nil)
 
     public init(_ ports: any FederationPorts, directory: String, isEnabled: Bool, logger: Logger) {
         (self.ports, self.isEnabled, self.logger) = (ports, isEnabled, logger)
+        self.log = PeeringLog(logger)
         self.files = ImportFiles(in: directory, logger: logger)
     }
 
@@ -38,7 +41,9 @@ public final class Peerings: PeeringAPI {
             for record in view.registry.peeringRecords where record.isOpen && self.isEnabled {
                 let stays: Bool = ended[record.name].map { record.isSame(as: $0.record) } ?? false
                 channels[record.name] =
-                    stays ? ended.removeValue(forKey: record.name) : Channel(record, self.ports, files: self.files)
+                    stays
+                    ? ended.removeValue(forKey: record.name)
+                    : Channel(record, self.ports, files: self.files, log: self.log)
                 channels[record.name]?.with { $0.record = record }
             }
             last = (version, channels)
@@ -57,10 +62,42 @@ public final class Peerings: PeeringAPI {
             for channel in channels.values { channel.with { $0.parcels.removeUnused(at: SystemClock.now()) } }
             await self.files.save(Self.imports(of: channels))
             failing = self.logChanges(of: channels, since: failing)
+            let hasRecords: Bool = await self.checkRecords()
             let watch: [WatchKey] = ViewTopic.documents(Registry.peeringKind).watch
-            try? await self.ports.waitForChange(of: watch, after: index, timeout: .seconds(channels.isEmpty ? 600 : 1))
+            try? await self.ports.waitForChange(of: watch, after: index, timeout: .seconds(hasRecords ? 1 : 600))
             await Channel.pause(Channel.round)
         }
+    }
+
+    /// Warns of unreadable documents. The leader also stores its `peering.enabled`, because proxies read only the records.
+    /// - Returns: false if there are none.
+    private func checkRecords() async -> Bool {
+        guard let registry = self.ports.currentView?.registry else { return true }
+        let documents: [Document] = registry.documents(Registry.peeringKind).value
+        for document in documents {
+            guard let record = PeeringRecord(document) else {
+                self.log.warn(.record, of: document.name, Self.unreadable(document.name))
+                continue
+            }
+            guard record.isOpen else { continue }
+            if let problem = registry.authorityProblem { self.log.warn(.authority, of: record.name, problem) }
+            guard self.ports.isLeader, record.isEnabled != self.isEnabled else { continue }
+            let failure: String? = await self.ports.change(record, by: nil) { stored, _ in
+                stored.setEnabled(self.isEnabled)
+            }
+            if let failure {
+                self.log.warn(.enabling, of: record.name, "proxies don't obey peering.enabled yet: \(failure)")
+            } else {
+                self.logger.notice(
+                    "a peering follows peering.enabled",
+                    metadata: ["peer": "\(record.name)", "enabled": "\(self.isEnabled)"])
+            }
+        }
+        return !documents.isEmpty
+    }
+
+    private static func unreadable(_ name: String) -> String {
+        "this server can't read the record: upgrade it, or run serai peering delete -name \(name)"
     }
 
     public func close() async {
@@ -125,8 +162,13 @@ public final class Peerings: PeeringAPI {
 
     public func statuses(in registry: Registry) -> [PeeringStatus] {
         let channels: [String: Channel] = self.channels ?? [:]
-        return registry.documents(Registry.peeringKind).value.compactMap { document in
-            guard let record = PeeringRecord(document) else { return nil }
+        return registry.documents(Registry.peeringKind).value.map { document -> PeeringStatus in
+            guard let record = PeeringRecord(document) else {
+                var status = PeeringStatus(id: "", name: document.name, state: .failing)
+                (status.createIndex, status.modifyIndex) = (document.createIndex, document.modifyIndex)
+                status.problem = Self.unreadable(document.name)
+                return status
+            }
             var status = PeeringStatus(id: record.id, name: record.name, state: .pending)
             (status.meta, status.dials, status.peerID) = (record.meta, record.dials, record.peerID)
             (status.datacenter, status.addresses) = (record.link?.name ?? "", record.link?.addresses ?? [])
@@ -140,6 +182,9 @@ public final class Peerings: PeeringAPI {
             } else if let channel = channels[record.name] {
                 let rows: Imports.Rows? = channel.imports.rows
                 (status.state, status.problem) = (channel.state, channel.problem)
+                if status.problem.isEmpty {
+                    status.problem = channel.standingProblem ?? registry.authorityProblem ?? ""
+                }
                 (status.trustDomain, status.roots, status.imported) = (
                     record.trustDomain, record.roots, rows?.set.names ?? []
                 )
@@ -163,6 +208,13 @@ extension Channel {
         return SystemClock.now().since(self.imports.began) < Imports.silence ? .establishing : .failing
     }
 
+    /// The log has these already.
+    fileprivate var standingProblem: String? {
+        let known: State = self.with { $0 }
+        if let unstored = known.unstored, SystemClock.now().since(unstored.at) < .seconds(10) { return unstored.reason }
+        return known.record.isEnabled ? nil : "no mesh calls cross, because the leader has peering.enabled = false"
+    }
+
     fileprivate var problem: String {
         let known: State = self.with { $0 }
         if self.state == .failing {
@@ -175,5 +227,14 @@ extension Channel {
                 + "one has more than 2 MiB, or all have more than \(ExportSet.limits)"
         }
         return known.record.meshProblem ?? known.pushFailure
+    }
+}
+
+extension Registry {
+    fileprivate var authorityProblem: String? {
+        guard self.document(MeshAuthorityState.kind, MeshAuthorityState.name).value != nil, self.meshRoots == nil else {
+            return nil
+        }
+        return "no mesh calls cross, because the mesh's CA of this cluster can't be read"
     }
 }

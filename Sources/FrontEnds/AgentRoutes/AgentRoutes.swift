@@ -34,6 +34,7 @@ public struct AgentRoutes {
                 answeredBy: .thisNode),
             Route(
                 .get, "/v1/agent/top", TopHandlers.top, of: .agent, needs: .here(.read, .agent), answeredBy: .thisNode),
+            Route(.get, "/v1/agent/ready", self.process.ready, of: .status, needs: .free, answeredBy: .thisNode),
             Route(.get, "/v1/agent/version", self.node.version, of: .agent, needs: .free, answeredBy: .thisNode),
             Route(
                 .get, "/v1/agent/members", self.node.members, of: .agent, needs: .byContent, lists: .all(.node),

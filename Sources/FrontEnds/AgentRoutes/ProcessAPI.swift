@@ -10,6 +10,8 @@ public protocol ProcessAPI: Sendable {
     func followLog(_ level: Logger.Level, asJSON: Bool) -> (any LogFollower)?
     /// Returns information about memory, processors, disk and system, in the format of Consul's `/v1/agent/host`.
     func host() async -> JSONValue
+    /// Nil if the node is ready. Anybody may read the reason, so it contains no names.
+    func whyNotReady() async -> String?
 }
 
 /// A reader of the log. It stops when this object is released.
@@ -24,4 +26,5 @@ public struct NoProcessAPI: ProcessAPI {
     public init() {}
     public func followLog(_ level: Logger.Level, asJSON: Bool) -> (any LogFollower)? { nil }
     public func host() async -> JSONValue { .object([]) }
+    public func whyNotReady() async -> String? { nil }
 }

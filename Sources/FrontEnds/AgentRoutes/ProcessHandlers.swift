@@ -2,13 +2,18 @@ import HTTPAPI
 import Logging
 import NIOCore
 
-/// `/v1/agent/monitor` and `/v1/agent/host` (see Consul's API documentation, "Agent").
+/// `/v1/agent/monitor` and `/v1/agent/host` (see Consul's API documentation, "Agent"), and `/v1/agent/ready`.
 struct ProcessHandlers {
     let process: any ProcessAPI
 
     private static let levels: [String: Logger.Level] = [
         "trace": .trace, "debug": .debug, "info": .info, "warn": .warning, "err": .error, "error": .error,
     ]
+
+    func ready(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        guard let reason = await self.process.whyNotReady() else { return .text(200, "ready") }
+        return APIResponse.text(503, reason).with("Retry-After", "1")
+    }
 
     /// Streams the log until the client disconnects.
     func monitor(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

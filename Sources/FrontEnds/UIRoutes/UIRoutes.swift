@@ -20,10 +20,10 @@ public struct UIRoutes {
         [
             Route(
                 .get, "/v1/health/nodes", self.health.nodes, of: .node, needs: .byContent, lists: .all(.node, .service),
-                traits: [.acceptsPeer, .answersFromCache]),
+                traits: .answersFromCache),
             Route(
                 .get, "/v1/health/overview", self.health.overview, of: .service, needs: .byContent,
-                lists: .all(.node, .service), traits: [.acceptsPeer, .answersFromCache]),
+                lists: .all(.node, .service), traits: .answersFromCache),
             Route(
                 .get, "/v1/internal/ui/keys/*", UIHandlers.keys, of: .key, needs: .byContent, lists: .keysBeneath,
                 audit: .internalCall),

@@ -67,7 +67,13 @@ extension ProxySnapshot {
                 self.note(["Config.bind_address of the proxy-defaults has no effect: it must be an IP address"])
             }
         case .terminating(let services): self.role = .terminating(services.map { self.completed($0, reader) })
-        case .mesh: break
+        case .mesh(let gateway):
+            for reason in gateway.problems {
+                let problem = Problem(
+                    summary: "a mesh gateway has no address for peers", service: self.registration.service,
+                    reason: "\(reason). \(PeerEntrance.advice)")
+                self.add([problem])
+            }
         case .api: self.note(reader.registry.apiGateway(self.registration.service)?.problems ?? [])
         case .ingress(let listeners): for listener in listeners { self.noteSharedHosts(listener) }
         }

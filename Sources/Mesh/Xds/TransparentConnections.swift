@@ -38,7 +38,7 @@ public struct TransparentConnections: Sendable, Equatable {
     public var closesOthers: Bool
     /// Virtual addresses, at which all other ports lead to the service.
     public var virtual: [String: Destination] = [:]
-    /// Ports at virtual addresses.
+    /// Ports at virtual and extra addresses. They take precedence over `places`.
     public var virtualPorts: [MeshInstance.Place: Destination] = [:]
     /// Addresses of instances.
     public var places: [MeshInstance.Place: Destination] = [:]
@@ -70,6 +70,7 @@ extension ProxySnapshot {
             self.addPorts(known.ports, of: upstream, at: addresses[service]?.text, to: &redirected, &claims)
             if let destination = settings.destination { self.add(destination, of: upstream, &claims) }
         }
+        for (place, service) in facts.extraAddresses { redirected.virtualPorts[place] = .service(service) }
         var ambiguous: Set<Problem> = []
         for (place, claimed) in claims.all {
             let isShared = claimed.count > 1 || facts.sharedPlaces.contains(place)

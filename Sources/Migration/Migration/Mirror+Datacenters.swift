@@ -1,5 +1,7 @@
+import Certificates
 import ClusterAPI
 import ConsulImport
+import MeshCA
 import Protocol
 import Registry
 import Replication
@@ -17,7 +19,7 @@ extension Mirror {
         var found: [String] = federation.obstaclesToFinish(replies)
         guard found.isEmpty, federation.isSecondary else { return found }
         let primary: String = federation.primary
-        if !now.replacesAuthority, let root = now.rows.activeRootID, root != replies[primary]?.standing?.root {
+        if !now.replacesAuthority, let root = now.rows.meshRoots?.activeID, root != replies[primary]?.standing?.root {
             found.append("The mesh has another root than in \(primary). Try again when Consul has the same in both")
         }
         let preview: CopyPreview

@@ -2,6 +2,7 @@ import Certificates
 import ClusterAPI
 import FoundationEssentials
 import HTTPAPI
+import MeshCA
 import Protocol
 import Registry
 import Synchronization
@@ -37,7 +38,7 @@ extension ServerMigration: LinkedRelay {
         }
         if let registry = self.cluster.currentView?.registry {
             standing.hasCopy = CopyStamp.document(in: registry) != nil
-            standing.root = registry.activeRootID
+            standing.root = registry.meshRoots?.activeID
         }
         return standing
     }
@@ -111,13 +112,5 @@ extension DatacenterAPI {
             }
             return replies
         }
-    }
-}
-
-extension Registry {
-    /// Nil without a usable CA.
-    var activeRootID: String? {
-        guard let document = self.document(MeshAuthorityState.kind, MeshAuthorityState.name).value else { return nil }
-        return try? MeshAuthorityState(json: document.body).roots(at: 0).activeID
     }
 }

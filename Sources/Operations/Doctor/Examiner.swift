@@ -36,7 +36,8 @@ public final class Examiner: Sendable {
         self.callers = callers
         self.check = check
         self.authority = authority
-        self.checks = checks
+        let sync: Check = { $0?.syncRemarks ?? Remarks() }
+        self.checks = checks + [sync]
         // The log may have a disk of its own.
         self.machine = MachineTests(folder: "\(check.folder)/raft")
     }

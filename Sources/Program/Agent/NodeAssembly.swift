@@ -43,9 +43,10 @@ struct NodeAssembly: Sendable {
         let doctor: AgentDoctor = AgentDoctor(
             node, local: local, mesh: mesh, callers: callers, backups: server?.backups, migration: succession.migration,
             tally: traffic.tally)
+        let readiness: NodeReadiness = .init(node)
         let routes: RouteTable = .complete(
             agent: local, snapshot: server?.snapshots ?? NoSnapshots(), debug: server?.debug ?? NoDebugAPI(),
-            process: ThisProcess(dataDirectory: configuration.dataDirectory),
+            process: ThisProcess(dataDirectory: configuration.dataDirectory, readiness: readiness),
             identities: server?.identities ?? NoIdentityProviders(), mesh: mesh, doctor: doctor.gatherer,
             migration: succession.migration)
         let http: HTTPAPI = HTTPAPI(
@@ -53,6 +54,7 @@ struct NodeAssembly: Sendable {
             relay: succession.relay, datacenters: server?.links, accounts: node.accounts, logger: node.logger)
         await proxies.xds.executeQueries { await http.respond(to: $0) }
         let names: DNSListeners = try DNSListeners(node, local: local, access: access, audit: audit)
+        let kubernetes: KubernetesPart? = try KubernetesPart(node, agent: local, xds: proxies.xds)
         let parts: [(any NodePart)?] = [
             audit.map(AuditPart.init),
             control,
@@ -74,11 +76,13 @@ struct NodeAssembly: Sendable {
             access,
             access.uses.map { AccessUseReporter(node, $0, agent: local, callers: callers) },
             traffic,
+            kubernetes,
             proxies,
             Job(doctor.work),
             server?.backups,
             Watches(node, http: http),
             server.map { BootstrapPart(writer: $0.entries, entries: configuration.configEntries) },
+            readiness,
         ]
         self.parts = parts.compactMap { $0 }
         self.slots = access.slots

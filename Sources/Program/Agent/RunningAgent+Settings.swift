@@ -143,12 +143,15 @@ extension RunningAgent {
         return settings
     }
 
-    /// Adds the keys that Consul sets itself, and our version.
+    /// Adds the keys that Consul sets itself, and our own.
     static func nodeMeta(_ configuration: AgentConfiguration) -> [String: String] {
         var meta = configuration.nodeMeta
         meta["consul-network-segment"] = ""
         meta["consul-version"] = SeraiVersion.ofConsul
         meta[SeraiVersion.metaKey] = SeraiVersion.number
+        if !configuration.server, configuration.advertisedReconnectTimeout > .zero {
+            meta[SilentAgents.metaKey] = GoDuration.format(configuration.advertisedReconnectTimeout)
+        }
         return meta
     }
 

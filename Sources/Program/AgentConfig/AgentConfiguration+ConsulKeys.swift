@@ -71,7 +71,7 @@ extension ConfigurationKeys {
             "gossip_wan", "gossip_nodes gossip_interval probe_interval probe_timeout suspicion_mult retransmit_mult",
             noGossip),
         .ignored("reconnect_timeout_wan", noGossip),
-        .ignored("advertise_reconnect_timeout", noGossip), .ignored("rejoin_after_leave", noGossip),
+        .ignored("rejoin_after_leave", noGossip),
         .ignored("disable_remote_exec", "there is no remote execution"),
     ]
 

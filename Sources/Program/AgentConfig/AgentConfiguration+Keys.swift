@@ -21,7 +21,7 @@ enum ConfigurationKeys {
         ("The log", logging), ("Raft and autopilot", raft), ("Limits", limits), ("DNS", dns), ("HTTP", http),
         ("The web interface", webUI), ("Running checks", checks), ("The mesh", policy), ("Access control", access),
         ("Audit", audit), ("Metrics", telemetry), ("Backups", backups), ("Joining with a JWT", autoConfig),
-        ("Definitions", registrations),
+        ("Kubernetes", kubernetes), ("Definitions", registrations),
     ]
 
     private static let identity: [ConfigurationKey] = [
@@ -241,6 +241,9 @@ enum ConfigurationKeys {
         .used(
             "reconnect_timeout", .durationUnlessZero(\.replica.reconnectTimeout), default: "72h",
             "on servers: how long an agent can be silent before its node and services leave the catalog"),
+        .live(
+            "advertise_reconnect_timeout", .duration(\.advertisedReconnectTimeout),
+            "on client agents: a shorter `reconnect_timeout` for this node"),
         .used(
             "journal_retention", .duration(\.journalRetention), default: "24h",
             "on servers: retention period of the change journal; the same on each; only in Serai"),

@@ -140,6 +140,12 @@ extension AgentConfiguration {
             remarks.append("-dev has no protection: everybody who reaches \(outside) can read and change everything")
         }
         remarks += self.joinRemarks
+        if self.server, self.advertisedReconnectTimeout > .zero {
+            remarks.append("advertise_reconnect_timeout has no effect on a server")
+        }
+        if self.kubernetes.nodeName.isEmpty, !self.kubernetes.names.isEmpty {
+            remarks.append("kubernetes.names has no effect without kubernetes.node_name")
+        }
         if !self.server, self.http.rates.mode != .disabled {
             remarks.append(
                 "limits.request_limits has no effect on a client agent: set it on the servers, or use limits.rpc_rate")

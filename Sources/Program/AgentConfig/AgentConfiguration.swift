@@ -74,6 +74,9 @@ public struct AgentConfiguration: Sendable {
     /// The number of intervals without any server after which a starting node gives up. 0 for no limit.
     public var retryMax = 0
     public var retryInterval: Nanoseconds = .seconds(30)
+    /// How long this client agent may be silent before the servers remove its node. Zero leaves that to them.
+    public var advertisedReconnectTimeout: Nanoseconds = .zero
+    public var kubernetes: Kubernetes = .init()
 
     public var logLevel: LogLevel = .info
     public var logJSON = false

@@ -3,6 +3,7 @@ import AgentConfig
 import ArgumentParser
 import JSON
 import LocalAgent
+import MeshPolicy
 import Terminal
 import Units
 
@@ -29,6 +30,10 @@ public struct GatewayOptions: ParsableArguments {
         name: .customLong("wan-address"),
         help: .init("With -register: the gateway's tagged address wan.", valueName: "host:port"))
     var wanText = ""
+    @Option(
+        name: .customLong("peering-address"),
+        help: .init("With -register: where peers reach a mesh gateway. It needs its own port.", valueName: "host:port"))
+    var peeringText: String = ""
     @Option(
         name: .customLong("bind-address"),
         help: .init("With -register: listen here instead of at -address; repeatable.", valueName: "name=ip:port"))
@@ -61,7 +66,7 @@ public struct GatewayOptions: ParsableArguments {
         if self.register { return [] }
         return [
             ("-wan-address", !self.wanText.isEmpty), ("-bind-address", !self.bindTexts.isEmpty),
-            ("-deregister-after-critical", self.criticalTime != nil),
+            ("-deregister-after-critical", self.criticalTime != nil), ("-peering-address", !self.peeringText.isEmpty),
         ].filter(\.1).map(\.0)
     }
 
@@ -78,6 +83,20 @@ public struct GatewayOptions: ParsableArguments {
                 )
             }
             addresses.bound[name] = address
+        }
+        if self.peeringText.isEmpty { return addresses }
+        guard try self.kind() == .mesh else { throw CommandFailure("Error! -peering-address needs -gateway mesh") }
+        let peering: GatewayAddresses.Address = try GatewayAddresses.parse(self.peeringText, flag: "peering-address")
+        addresses.peering = peering
+        addresses.peeringBind = addresses.bound.removeValue(forKey: PeerEntrance.tag)
+        var taken: [Int] = addresses.bound.values.map(\.port)
+        taken += [addresses.lan?.port ?? GatewayAddresses.standardPort, addresses.wan?.port ?? 0]
+        guard IPAddress(peering.host) != nil, !taken.contains(peering.port),
+            !taken.contains(addresses.peeringBind?.port ?? peering.port)
+        else {
+            throw CommandFailure(
+                "invalid value \"\(self.peeringText)\" for flag -peering-address: write an IP address, and a port that no "
+                    + "other address of the gateway has, such as 203.0.113.11:8444")
         }
         return addresses
     }
@@ -104,6 +123,9 @@ public struct GatewayAddresses: Sendable {
 
     public var lan: Address?
     public var wan: Address?
+    /// Where peers reach a mesh gateway, and where it listens for them.
+    var peering: Address?
+    var peeringBind: Address?
     /// By name. If there are any, the gateway listens only there.
     public var bound: [String: Address] = [:]
 
@@ -162,15 +184,23 @@ public struct GatewayRegistration {
         ]
         let tagged = ["lan": self.addresses.lan, "wan": self.addresses.wan].compactMapValues { $0 }
             .filter { !$0.value.isEverywhere }
-        if !tagged.isEmpty { fields["TaggedAddresses"] = tagged.mapValues(Self.fields) }
-        var config: Fields = ["envoy_gateway_no_default_bind": true]
-        if !self.addresses.bound.isEmpty {
-            config["envoy_gateway_bind_addresses"] = self.addresses.bound.mapValues(Self.fields)
-            fields["Proxy"] = [ProxyBlock.name(of: \.config): config]
+        var announced: [String: Fields] = tagged.mapValues(Self.fields)
+        var bound: [String: EnvoyBootstrap.Address] = self.addresses.bound
+        var config: Fields = [:]
+        if !bound.isEmpty {
+            config["envoy_gateway_no_default_bind"] = true
         } else if tagged.count == 2, tagged.values.allSatisfy({ isLocal($0.host) }) {
-            config["envoy_gateway_bind_tagged_addresses"] = true
-            fields["Proxy"] = [ProxyBlock.name(of: \.config): config]
+            config = ["envoy_gateway_no_default_bind": true, "envoy_gateway_bind_tagged_addresses": true]
         }
+        if var peering = self.addresses.peering {
+            if !peering.isEverywhere, isLocal(peering.host) { bound[PeerEntrance.tag] = peering }
+            if let bind = self.addresses.peeringBind { bound[PeerEntrance.tag] = bind }
+            if peering.isEverywhere { peering.host = "" }
+            announced[PeerEntrance.tag] = Self.fields(peering)
+        }
+        if !bound.isEmpty { config[PeerEntrance.bindKey] = bound.mapValues(Self.fields) }
+        if !announced.isEmpty { fields["TaggedAddresses"] = announced }
+        if !config.isEmpty { fields["Proxy"] = [ProxyBlock.name(of: \.config): config] }
         return try JSONText.body(JSONValue(tree: fields))
     }
 

@@ -1,4 +1,5 @@
 import APIClient
+import Files
 import Glibc
 import Processes
 import Units
@@ -63,13 +64,18 @@ enum Redirection {
         else { throw RedirectionFailure("The rules in the table \(RedirectionRules.table) were changed") }
     }
 
+    /// - Parameter file: holds the commands, for a machine without a writable `/tmp`.
     /// - Returns: the output of `nft`.
-    private static func run(_ commands: String, in namespace: String?, failure: String) async throws -> String {
-        var words = ["nft", "--file", "-"]
+    static func run(
+        _ commands: String, in namespace: String?, via file: String? = nil, failure: String
+    ) async throws -> String {
+        if let file { try OpenFile.replace(file, by: Array(commands.utf8), via: file + ".new") }
+        let input: Program.Input = file == nil ? .bytes(Array(commands.utf8)) : .nothing
+        var words: [String] = ["nft", "--file", file ?? "-"]
         if let namespace { words = ["nsenter", "--net=\(namespace)"] + words }
         let outcome: Program.Outcome
         do throws(LaunchFailure) {
-            outcome = try await Program(words, input: .bytes(Array(commands.utf8))).run(
+            outcome = try await Program(words, input: input).run(
                 RunLimits(timeout: .seconds(30), waitsForOutput: true, outputMax: 1 << 18))
         } catch {
             let package = namespace == nil ? "nftables" : "util-linux"

@@ -1,6 +1,7 @@
 import APIClient
 import ArgumentParser
 import Glibc
+import KubeCommands
 import MeshCommands
 import MigrationCommands
 import Processes
@@ -29,7 +30,8 @@ public struct Serai: AsyncParsableCommand {
         CompletionCommand.self, DatacenterCommand.self, DebugCommand.self, DoctorCommand.self, EventCommand.self,
         ExecCommand.self, ForceLeaveCommand.self,
         InfoCommand.self, JoinCommand.self, JournalCommand.self, KeygenCommand.self, KeyringCommand.self,
-        KVCommand.self, LeaveCommand.self, LockCommand.self, LoginCommand.self, LogoutCommand.self, MaintCommand.self,
+        KubernetesCommand.self, KVCommand.self, LeaveCommand.self, LockCommand.self, LoginCommand.self,
+        LogoutCommand.self, MaintCommand.self,
         MembersCommand.self, MigrateCommand.self, MonitorCommand.self, OperatorCommand.self, PeeringCommand.self,
         ReloadCommand.self, RTTCommand.self,
         ServicesCommand.self, SessionCommand.self, SnapshotCommand.self, TopCommand.self, ValidateCommand.self,

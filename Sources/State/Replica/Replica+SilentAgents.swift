@@ -13,10 +13,13 @@ public struct SilentAgents: Sendable {
         var time: Nanoseconds
     }
 
+    /// With this key of its node's metadata, an agent asks for a shorter limit.
+    public static let metaKey: String = "serai-reconnect-timeout"
+
     /// The longest time that a node may be critical.
     private let limit: Nanoseconds
-    /// The time between two measurements.
-    private let interval: Nanoseconds
+    /// The shortest limit among the silent nodes.
+    private var shortest: Nanoseconds
     private var silences: [String: Silence] = [:]
     private var lookedAt: Instant
     private var knewLeader = false
@@ -25,9 +28,12 @@ public struct SilentAgents: Sendable {
 
     public init(limit: Nanoseconds, at now: Instant) {
         self.limit = limit
-        self.interval = max(.seconds(1), min(.seconds(60), Nanoseconds(limit.rawValue / 8)))
+        self.shortest = limit
         self.lookedAt = now
     }
+
+    /// The time between two measurements.
+    private var interval: Nanoseconds { max(.seconds(1), min(.seconds(60), Nanoseconds(self.shortest.rawValue / 8))) }
 
     func isDue(at now: Instant) -> Bool { now.since(self.lookedAt) >= self.interval }
 
@@ -37,16 +43,25 @@ public struct SilentAgents: Sendable {
         self.lookedAt = now
         self.knewLeader = knowsLeader
         self.overdue = []
+        self.shortest = self.limit
         var seen: [String: Silence] = [:]
         for check in registry.checks(inState: .critical).value where check.id == Registry.agentCheckID {
             var silence = Silence(since: check.modifyIndex, time: .zero)
             if let known = self.silences[check.node], known.since == silence.since {
                 silence.time = counts ? known.time + pause : known.time
             }
-            if silence.time >= self.limit { self.overdue.append(check) }
+            let limit: Nanoseconds = self.allowedSilence(of: check.node, in: registry)
+            if silence.time >= limit { self.overdue.append(check) } else { self.shortest = min(self.shortest, limit) }
             seen[check.node] = silence
         }
         self.silences = seen
+    }
+
+    private func allowedSilence(of node: String, in registry: Registry) -> Nanoseconds {
+        guard let text = registry.node(named: node).value?.meta[Self.metaKey], let own = GoDuration.parse(text),
+            own > .zero
+        else { return self.limit }
+        return min(own, self.limit)
     }
 
     mutating func takeOverdue() -> [HealthCheck] {

@@ -37,13 +37,16 @@ struct Catalog {
 
     mutating func register(
         _ name: String, on node: String, address: String = "10.0.0.1", kind: String = "", before: String? = nil,
-        status: String = "passing", output: String = "hidden", tags: [String] = []
+        status: String = "passing", output: String = "hidden", tags: [String] = [], ports: [String: UInt32] = [:],
+        proxy: String = ""
     ) {
         var (command, check) = (LogCommand(), LogCheck())
         (command.register.node.name, command.register.node.address) = (node, address)
         (command.register.service.id, command.register.service.name) = (name, name)
         (command.register.service.kind, command.register.service.tags) = (before == nil ? kind : "connect-proxy", tags)
         (command.register.service.port, command.register.service.socketPath) = (80, "hidden")
+        for (tag, port) in ports { command.register.service.taggedAddresses[tag, default: .init()].port = port }
+        command.register.service.proxyJson = Data(proxy.utf8)
         if let before {
             command.register.service.proxyJson = Data(
                 #"{"DestinationServiceName":"\#(before)","Upstreams":[{"DestinationName":"hidden"}]}"#.utf8)

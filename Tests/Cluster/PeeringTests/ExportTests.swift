@@ -42,8 +42,8 @@ struct ExportTests {
                 status: noise.pick(["passing", "critical"]), output: "\(noise.next())")
             busy.register("hidden-proxy", on: "hidden", before: "hidden", status: noise.pick(["passing", "critical"]))
             var fresh = Exporter(to: "east")
-            fresh.update(from: quiet.registry)
-            exporter.update(from: busy.registry)
+            fresh.update(from: quiet.registry, isLinked: false)
+            exporter.update(from: busy.registry, isLinked: false)
             try #require(exporter.set.difference(from: "") == fresh.set.difference(from: ""))
             if noise.chance(50) { continue }
 
@@ -86,9 +86,33 @@ struct ExportTests {
         {
             for node in 0..<count { catalog.register(name, on: "n\(node)", tags: [tag]) }
         }
-        exporter.update(from: catalog.registry)
+        exporter.update(from: catalog.registry, isLinked: false)
         _ = try importer.apply(exporter.set.difference(from: ""), at: 1)
         #expect(exporter.leftOut == ["a", "h"] && importer.set.names == ["b", "c", "d", "e", "f", "g", "i"])
+    }
+
+    /// The gateway has the port 80, 81 for the WAN, and also listens at 82.
+    @Test(arguments: 0..<8) func onlyAPortWithoutOtherNamesIsAnnounced(seed: Int) throws {
+        var random = SeededGenerator(seed: UInt64(seed))
+        var (catalog, exporter, importer) = (Catalog(), Exporter(to: "east"), Importer())
+        catalog.export(["api"])
+        catalog.register("proxy", on: "n1", before: "api")
+        let proxy: String = #"{"Config":{"envoy_gateway_bind_addresses":{"x":{"Address":"0.0.0.0","Port":82}}}}"#
+        let choices: [UInt32] = [0, 80, 81, 82, 83, 83]
+        for _ in 0..<20 {
+            var ports: [String: UInt32] = ["wan": 81]
+            if random.chance(70) { ports["peering"] = random.pick(choices) }
+            catalog.register("edge", on: "n1", kind: "mesh-gateway", ports: ports, proxy: proxy)
+            for isLinked in [random.chance(50), random.chance(50)] {
+                exporter.update(from: catalog.registry, isLinked: isLinked)
+                _ = try importer.apply(exporter.set.difference(from: importer.set.digest), at: 1)
+                var wanted: [UInt32] = ports["peering"] == 83 ? [83] : []
+                if ports["peering"] == nil, !isLinked { wanted = [81] }
+                let gateways: [ServiceHealth] = importer.registry(of: .meshGateways).meshGateways()
+                let proxies: [ServiceHealth] = importer.registry(of: .services).health(ofMeshService: "api").value
+                for rows in [gateways, proxies] { #expect(rows.map(\.service.port) == wanted) }
+            }
+        }
     }
 
     /// A liar can compute digests.

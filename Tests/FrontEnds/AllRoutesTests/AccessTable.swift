@@ -64,6 +64,7 @@ extension AccessRow {
         // Off, unless it is configured.
         .open("GET /ui/*", answer: nil),
         .init("GET /v1/agent/self", "agent:read s1"),
+        .open("GET /v1/agent/ready"),
         .open("GET /v1/agent/version"),
         .init("GET /v1/agent/members", "node:read s1", lacking: .hides(#""s1""#)),
         .init("GET /v1/agent/metrics", "agent:read s1"),

@@ -45,7 +45,7 @@ enum HiddenRowsException: CaseIterable {
         // They are the same for all, or are about the request's own token.
         "GET /", "GET /v1/agent/version", "GET /v1/catalog/datacenters", "GET /v1/agent/connect/xds",
         "GET /v1/acl/replication", "GET /v1/acl/token/self", "GET /v1/internal/acl/caller",
-        "GET /v1/internal/acl/index", "GET /v1/internal/migration/phase",
+        "GET /v1/internal/acl/index", "GET /v1/internal/migration/phase", "GET /v1/agent/ready",
         "POST /v1/internal/acl/authorize", "POST /v1/internal/acl/explain", "GET /v1/connect/ca/roots",
         "GET /v1/agent/connect/ca/roots", "GET /v1/internal/connect/roots", "GET /v1/connect/ca/status",
         // Everybody may know the servers, and the ways to log in.

@@ -43,12 +43,14 @@ import Testing
         }
     }
 
-    @Test func gatewaysAreEmptyAndSummariesAreRefused() async {
+    @Test func gatewaysAreEmptyAndSummariesIgnoreThePeer() async {
         for path in ["health/ingress/web", "catalog/gateway-services/web"] {
             #expect(await self.fixture.get("/v1/\(path)?peer=east").short == "200 []")
         }
         for path in ["nodes", "overview"] {
-            #expect(await self.fixture.get("/v1/health/\(path)?peer=east").status == 400)
+            let plain: String = await self.fixture.get("/v1/health/\(path)").short
+            #expect(plain.hasPrefix("200"))
+            #expect(await self.fixture.get("/v1/health/\(path)?peer=east").short == plain)
         }
     }
 

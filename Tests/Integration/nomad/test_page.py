@@ -18,7 +18,7 @@ from collections.abc import Iterator
 import nomads
 import pages
 import pytest
-from harness import Cluster, Connection, Load, Mesh, Node, Setting, Workload, eventually, request, stays
+from harness import Cluster, Connection, Load, Mesh, Node, Setting, Workload, eventually, listens, request, stays
 from harness.machines import Machines, ip
 from harness.nomads import prepare_files, task_logs
 from nomads import Host, nomad
@@ -216,6 +216,11 @@ def test_a_mesh_gateway_leads_to_the_service_of_a_server_name(site: Site, linked
 
     eventually(lambda: call(f"api.default.dc1.internal.{domain}"), lambda answer: answer.text == "api 1", what=url)
     assert call("local_agent").status == 0
+
+    host, port = row["Service"]["Address"], row["Service"]["TaggedAddresses"]["peering"]["Port"]
+    eventually(lambda: listens(host, port), what="the port for peers")
+    with Connection(f"https://{host}:{port}", tls, f"api.default.dc1.internal.{domain}", timeout=5) as connection:
+        assert connection.ask("/").status == 0
 
 
 def test_an_open_tcp_connection_ends_within_5_s_of_its_denial(site: Site) -> None:

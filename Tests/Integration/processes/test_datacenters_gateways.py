@@ -1,4 +1,4 @@
-# takes: 150 s
+# takes: 165 s
 # needs: envoy
 # root: each datacenter has a network of its own
 """Follows docs/guides/mesh/mesh-gateways.md in three datacenters whose addresses overlap.
@@ -15,10 +15,10 @@ import time
 import pages
 import pytest
 from conftest import new_folder
-from datacenters import LINK_WARNINGS
+from datacenters import LINK_WARNINGS, running
 from harness import Connection, Load, converse, eventually, listens, run, stays
 from harness.machines import MachineMesh
-from islands import islands, links_cut
+from islands import Island, islands, links_cut
 
 GUIDE = pages.read("docs/guides/mesh/mesh-gateways.md")
 MODES, PORT, STORE_SIDECAR = ("local", "remote"), 8443, 21000
@@ -276,6 +276,44 @@ def test_a_gateway_never_connects_to_itself(world):
     finally:
         server.put("/v1/catalog/deregister", {"Node": "twin"})
     eventually(world.status, lambda text: message not in text, what="the problem is gone")
+
+
+def test_a_peer_gets_only_an_address_without_the_names_of_the_federation(world):
+    far, gateway, message = world.far, world.gateways[1][0], GUIDE.span("a mesh gateway has no")
+    node = gateway.node
+    with running(Island(new_folder(), 4, agents=1)) as (peer,):
+        for cluster in (far.cluster, peer):
+            cluster.expect(r"\[WARN\].*(\b[Pp]eer(s|ing)?\b|another cluster was refused)")
+        token = node.post("/v1/peering/token", {"PeerName": "west"})
+        eventually(lambda: peer.agent().ask("/v1/peering/establish", "POST", {"PeerName": "east", **token}).ok)
+        node.serai("services", "export", "-name", "api", "-consumer-peers", "west")
+
+        def announced():
+            return [row["Service"]["Port"] for row in peer.agent().get("/v1/health/connect/api?peer=east")]
+
+        def for_peers():
+            rows = gateway.admin("/config_dump?resource=dynamic_listeners").json()["configs"]
+            return [
+                row["active_state"]["listener"]
+                for row in rows
+                if row["name"].endswith(":8444") and "active_state" in row
+            ]
+
+        eventually(lambda: peer.agent().get("/v1/health/service/api?peer=east"))
+        eventually(lambda: message in " ".join(node.serai("connect", "status", check=False).stdout.split()))
+        assert announced() == [] and ".external." not in gateway.config()
+        world.leads("db", FAR["db"])
+
+        block = GUIDE.block("-gateway mesh").replacing({"10.1.0.11": node.host, "203.0.113.11": node.wan_host})
+        node.serai(*block.code.split()[1:], f"-peering-address={node.wan_host}:8444", "-bootstrap")
+        eventually(announced, [8444].__eq__)
+        (listener,) = eventually(for_peers)
+        matcher = listener["filter_chain_matcher"]
+        (name,) = matcher["matcher_tree"]["exact_match_map"]["map"]
+        assert name.startswith("api.") and ".external." in name and "suffix" not in str(matcher)
+        eventually(lambda: node.ask("/v1/agent/health/service/id/mesh-gateway").ok)
+        world.leads("db", FAR["db"])
+        node.delete("/v1/peering/west")
 
 
 def test_calls_go_on_when_agents_restart_without_the_link(world):

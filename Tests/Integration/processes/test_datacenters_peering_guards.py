@@ -1,4 +1,4 @@
-# takes: 40 s
+# takes: 60 s
 """A peer that lies. It learns only what is exported, can't fill the log or the memory, and can't speak for us.
 
 The peer is a mock with the certificate of a stopped cluster. Each test has a new peering, and so new budgets.
@@ -13,8 +13,10 @@ import json
 import pathlib
 import re
 import socket
+import socketserver
 import ssl
 import struct
+import threading
 import time
 import uuid
 
@@ -163,7 +165,8 @@ class MockPeer:
         self.tls.set_alpn_protocols(["serai-link-1"])
         chain = own.folder / "chain.pem"
         chain.write_text((own.data / "node.pem").read_text() + own.ca_file.read_text())
-        self.tls.load_cert_chain(chain, own.data / "node-key.pem")
+        self.credentials = chain, own.data / "node-key.pem"
+        self.tls.load_cert_chain(*self.credentials)
         key = run("openssl", "x509", "-in", own.ca_file, "-noout", "-pubkey").stdout.split("-----")[2]
         self.link = {
             "name": "dc1",
@@ -237,6 +240,51 @@ class MockPeer:
         return node.get(f"/v1/health/service/{service}?peer={self.name}")
 
 
+class MockAcceptor(socketserver.ThreadingTCPServer):
+    """The server dials it. `bodies` has a function for each method."""
+
+    daemon_threads = True
+
+    def __init__(self, peer):
+        super().__init__(("127.0.0.1", 0), None)
+        self.peer, self.heard, self.rest = peer, [], b""
+        self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        self.tls.set_alpn_protocols(["serai-link-1"])
+        self.tls.load_cert_chain(*peer.credentials)
+        self.bodies = dict.fromkeys(("PEER-ESTABLISH", "PEER-HELLO"), lambda: json.dumps(peer.facts()))
+        self.bodies["PEER-PULL"] = lambda: difference(line("db"))
+
+    def token(self):
+        link = self.peer.link | {"addresses": [f"127.0.0.1:{self.server_address[1]}"]}
+        body = json.dumps({"secret": uuid.uuid4().hex, "facts": self.peer.facts(link=link)}).encode()
+        return "serai-peering-1." + base64.urlsafe_b64encode(body + hashlib.sha256(body).digest()[:4]).decode().rstrip(
+            "="
+        )
+
+    def finish_request(self, request, _):
+        request.settimeout(30)
+        request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        with (
+            contextlib.suppress(OSError),
+            self.tls.wrap_socket(request, server_side=True) as tls,
+            tls.makefile("rb") as stream,
+        ):
+            while head := stream.read(4):
+                self.heard.append(raw := stream.read(int.from_bytes(head)))
+                found = fields(raw)
+                if 2 in found:
+                    tls.sendall(frame(field(2, field(1, 1) + field(2, 7))))
+                elif 4 in found:
+                    method = fields(fields(found[4])[4])[1].decode()
+                    body = field(3, self.bodies.get(method, lambda: "{}")())
+                    tls.sendall(frame(field(1, found.get(1, 0)) + field(5, field(4, self.rest + body))))
+
+    def answers(self, method, body, times=2):
+        """Returns when the server has asked so often. It has then handled all answers but the last."""
+        self.bodies[method], begun = body, len(self.heard)
+        eventually(lambda: sum(method.encode() in raw for raw in self.heard[begun:]) >= times, what=method)
+
+
 def mesh_of(node):
     found = eventually(lambda: node.get("/v1/connect/ca/roots"), lambda found: found["Roots"])
     return found["TrustDomain"], [root["RootCert"] for root in found["Roots"]]
@@ -258,6 +306,12 @@ def log_index(server):
     """Adds one entry."""
     server.put("/v1/kv/mark", str(uuid.uuid4()))
     return server.get("/v1/kv/mark")[0]["ModifyIndex"]
+
+
+def assert_no_writes(server, since):
+    """A peering writes only its record. The cluster adds a few entries, far fewer than a test has messages."""
+    assert server.get("/v1/peering/liar")["ModifyIndex"] < since
+    assert log_index(server) - since - 1 <= 4, server.serai("debug", "log").stdout
 
 
 def peak_memory(node):
@@ -290,6 +344,22 @@ def liar(server, mocks):
     with mocks[0].peered() as peer:
         export(server, "api")
         yield peer
+
+
+@pytest.fixture
+def acceptor(cluster, server, mocks):
+    with MockAcceptor(mocks[0]) as mock:
+        cluster.expect(rf"\[WARN\].*127\.0\.0\.1:{mock.server_address[1]}")
+        threading.Thread(target=mock.serve_forever, daemon=True).start()
+        try:
+            body = {"PeerName": "liar", "PeeringToken": mock.token()}
+            eventually(lambda: server.ask("/v1/peering/establish", "POST", body), lambda answer: answer.ok)
+            export(server, "api")
+            eventually(lambda: mock.peer.rows(server, "db"))
+            yield mock
+        finally:
+            server.ask("/v1/peering/liar", "DELETE")
+            mock.shutdown()
 
 
 @pytest.fixture
@@ -405,7 +475,7 @@ def test_a_used_token_is_of_no_use_to_another_cluster(liar, other):
 def test_wrong_pushes_leave_the_last_rows(cluster, server, liar):
     good, new = line("db"), line("new")
     liar.export(good)
-    rows = liar.rows(server, "db")
+    rows, before = liar.rows(server, "db"), log_index(server)
     assert len(rows) == 1
     for number, (reason, data) in enumerate(
         [
@@ -438,6 +508,7 @@ def test_wrong_pushes_leave_the_last_rows(cluster, server, liar):
     eventually(lambda: liar.rows(cluster.agent(), "db"), lambda found: found == rows)
     liar.export(new)
     assert liar.rows(server, "db") == []
+    assert_no_writes(server, before)
 
 
 def test_rows_with_local_names_stay_apart(cluster, server, liar):
@@ -518,6 +589,9 @@ def test_changing_facts_add_few_log_entries(server, liar):
         for number in range(300):
             connection.demand("PEER-HELLO", liar.id, json.dumps(liar.facts(storedPins=[f"{number:064}"])))
     assert 1 <= log_index(server) - before - 1 <= 17
+    liar.export()
+    assert "old roots" in liar.status()["Problem"]
+    eventually(lambda: server.logged("old roots"))
 
 
 def test_false_trust_domains_and_roots_give_no_bundle(server, liar, other):
@@ -543,6 +617,45 @@ def test_false_trust_domains_and_roots_give_no_bundle(server, liar, other):
             has_bundle, problem = after(**lies)
             assert not has_bundle and reason in problem, lies
         assert other.status()["PeerCAPems"] == theirs and mesh_of(server) == own
+
+
+# MARK: a peer that is dialed
+
+
+def test_an_acceptor_gets_only_its_exports(acceptor):
+    acceptor.answers("PEER-PUSH", lambda: "hid" + "f" * 1000, times=5)
+    told = b"".join(acceptor.heard)
+    assert OURS.encode() in told and b"hidden" not in told
+
+
+def test_wrong_answers_of_an_acceptor_leave_the_last_rows(server, acceptor):
+    liar, new = acceptor.peer, line("new")
+    rows, before = liar.rows(server, "db"), log_index(server)
+    for data in (b"\x1b[2J", difference(new, To="1"), difference(new, line("db", instance("api"))), b"x" * 2 * PART):
+        acceptor.answers("PEER-PULL", lambda data=data: data)
+        assert liar.rows(server, "db") == rows and liar.rows(server, "new") == []
+    # The server gives up on parts without an end, and begins again.
+    acceptor.rest = field(2, field(1, "Rest") + field(2, "more"))
+    acceptor.bodies["PEER-REST"] = lambda: b"x" * PART
+    acceptor.answers("PEER-PULL", lambda: b"x" * PART)
+    eventually(liar.status, lambda status: status["State"] == "FAILING" and status["Problem"])
+    assert liar.rows(server, "db") == rows
+    acceptor.rest = b""
+    acceptor.answers("PEER-PULL", lambda: difference(new))
+    eventually(lambda: liar.rows(server, "new"))
+    assert_no_writes(server, before)
+
+
+def test_false_facts_of_an_acceptor_are_reported(server, acceptor):
+    liar = acceptor.peer
+    for reason, has_bundle, lies in [
+        ("malformed", True, {"link": liar.link | {"id": "another"}}),
+        ("same trust domain", False, {"trustDomain": mesh_of(server)[0]}),
+        ("invalid", False, {"roots": ["no certificate"]}),
+    ]:
+        acceptor.answers("PEER-HELLO", lambda lies=lies: json.dumps(liar.facts(**lies)))
+        status = eventually(liar.status, lambda status, reason=reason: reason in status["Problem"])
+        assert bool(status.get("PeerCAPems")) == has_bundle
 
 
 # MARK: connections

@@ -1,4 +1,4 @@
-# takes: 110 s
+# takes: 125 s
 # needs: envoy
 # root: each cluster has a network of its own
 """Follows the mesh's part of docs/guides/peering.md. Both clusters are named dc1, and their addresses overlap.
@@ -7,6 +7,7 @@ West dials, and its `web` calls the services of east. The tests print their time
 """
 
 import contextlib
+import json
 import time
 
 import pages
@@ -19,7 +20,7 @@ from islands import Island, links_cut
 
 GUIDE = pages.read("docs/guides/peering.md")
 WARNINGS = r"\[WARN\].*(\b[Pp]eer(ing)?\b|another cluster was refused)"
-MODES, PORT = ("remote", "local"), 8443
+MODES, PORT, PEERS_PORT = ("remote", "local"), 8443, 8444
 #: `db` speaks TCP, and the others HTTP. Only `store` also runs in west.
 EXPORTED = ("api", "db", "store")
 UPSTREAMS = [*({"DestinationName": name, "DestinationPeer": "east"} for name in ("api", "db")), "store"]
@@ -38,8 +39,10 @@ def admit(mesh, name, *sources):
     mesh.write({"Kind": "service-intentions", "Name": name, "Sources": sources})
 
 
-def start_gateway(mesh, node):
+def start_gateway(mesh, node, relays):
     flags = ["-gateway=mesh", "-register", f"-address={node.host}:{PORT}", f"-wan-address={node.wan_host}:{PORT}"]
+    if relays:
+        flags.append(GUIDE.span("-peering-address=").replace("203.0.113.11", node.wan_host))
     return mesh.start_envoy(node, "mesh-gateway", mesh.cluster.service_token("mesh-gateway"), flags)
 
 
@@ -68,7 +71,9 @@ class World:
         west.cluster.agent().serai("config", "write", "-", stdin=GUIDE.block("service-defaults").code)
         west.allow("web", "store")
         self.permit()
-        self.gateways = {mesh: [start_gateway(mesh, node) for node in mesh.cluster.agents] for mesh in (east, west)}
+        self.gateways = {
+            mesh: [start_gateway(mesh, node, mesh is west) for node in mesh.cluster.agents] for mesh in (east, west)
+        }
         self.api = east.service("api", upstreams=[{"DestinationName": "store", "DestinationPeer": "west"}, "db"])
         self.db = east.service("db")
         east.service("store", id="far")
@@ -179,6 +184,25 @@ def test_the_acceptor_calls_the_dialer_too(world):
     admit(world.west, "store", {"Name": "web", "Action": "allow"}, {"Name": "api", "Peer": "east", "Action": "allow"})
     export(world.west, "east", "store")
     assert world.api.reaches("store").text == "near"
+    rows = world.east.cluster.agent().get("/v1/health/connect/store?peer=west")
+    assert {row["Service"]["Port"] for row in rows} == {PEERS_PORT}
+    for row in world.gateways[world.west][0].admin("/config_dump?resource=dynamic_listeners").json()["configs"]:
+        text, is_announced = json.dumps(row["active_state"]), row["name"].endswith(f":{PEERS_PORT}")
+        assert ("mesh_gateway_local." in text, "mesh_gateway_remote." in text) == (is_announced, not is_announced)
+    world.leads("db", "db")
+
+
+def test_a_gateway_without_an_address_for_peers_does_not_relay(world):
+    node = world.east.cluster.agent()
+    world.east.cluster.expect("a mesh gateway has no address for peers")
+    node.serai("config", "write", "-", stdin=GUIDE.block("service-defaults").code)
+    try:
+        eventually(lambda: node.serai("connect", "status", check=False).stdout, lambda text: "-peering-address" in text)
+        eventually(lambda: node.logged("-peering-address"))
+        world.leads("db", "db")
+        assert "mesh_gateway_remote." not in world.gateways[world.east][0].config()
+    finally:
+        world.east.delete("service-defaults", "mesh-gateway")
 
 
 @both_protocols
@@ -318,6 +342,17 @@ def test_a_gateway_that_stops_in_good_order_loses_no_call(world):
             gateway.process.stop()
 
 
+def test_calls_stop_while_peering_is_disabled(world):
+    server = world.east.cluster.servers[0]
+    world.leads("db", "db")
+    for enabled in (False, True):
+        server.kill()
+        server.config["peering"] = {"enabled": enabled}
+        server.start()
+        for name in ("api", "db"):
+            world.leads(name, name if enabled else None)
+
+
 def test_calls_stop_when_the_peering_is_deleted(world):
     """It must be the last test."""
     for name in ("api", "db"):
@@ -327,4 +362,5 @@ def test_calls_stop_when_the_peering_is_deleted(world):
         for name in ("api", "db"):
             world.leads(name, None)
     shows(world.west, "TERMINATED")
+    eventually(lambda: world.west.cluster.servers[0].logged("a peer has deleted its peering"))
     world.leads("store", "near")

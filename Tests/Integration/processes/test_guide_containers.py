@@ -46,19 +46,17 @@ def stop(node):
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     made = Machines(tmp_path_factory.mktemp("cluster"), OPEN.sized(servers=3, agents=1))
-    hosts, secret = made.folder / "hosts", made.folder / "secret"
-    # The name of the headless Service leads to all pods.
-    hosts.write_text("127.0.0.1 localhost\n" + "".join(f"{server.host} serai\n" for server in made.servers))
+    hosts = made.folder / "hosts"
+    hosts.write_text("127.0.0.1 localhost\n" + "".join(f"{server.host} servers.example\n" for server in made.servers))
     run("mount", "--bind", hosts, "/etc/hosts")
-    shutil.copy(made.folder / "keys/server.token", secret)
-    secret.chmod(0o440)
     for server in made.servers:
-        pod = PAGE.block("StatefulSet").replacing({"$(POD_IP)": server.host, "/join/token": secret})
-        contain(server, json.loads(re.search(r"args: (.*)", pod.code)[1]))
+        command = PAGE.block("-bootstrap-expect").replacing({"10.0.0.1": server.host, "\\\n": ""}).lines[0]
+        contain(server, shlex.split(command.partition(" serai:VERSION ")[2]))
+        shutil.copy(made.folder / "keys/server.token", server.data / "join.token")
 
     agent = made.agent()
     own = {"app-1": agent.name, "10.0.0.11": agent.host, "10.0.0.1": made.servers[0].host, "\\\n": ""}
-    contain(agent, shlex.split(PAGE.block("docker run").replacing(own).lines[0].partition(" serai:VERSION ")[2]))
+    contain(agent, shlex.split(PAGE.block("-node app-1").replacing(own).lines[0].partition(" serai:VERSION ")[2]))
     shutil.copy(made.folder / "keys/agent.token", agent.data / "join.token")
     with made:
         yield made
@@ -75,10 +73,10 @@ def test_a_client_agent_keeps_its_services_during_a_restart(cluster):
     assert "web" in agent.get("/v1/agent/services")
 
 
-def test_the_servers_start_again_without_the_secret(cluster):
+def test_the_servers_start_again_without_the_token(cluster):
     cluster.agent().put("/v1/kv/colour", "blue")
-    (cluster.folder / "secret").unlink()
     for server in cluster.servers:
+        (server.data / "join.token").unlink()
         stop(server)
     cluster.start()
     eventually(lambda: cluster.agent().ask("/v1/kv/colour?raw").text == "blue")

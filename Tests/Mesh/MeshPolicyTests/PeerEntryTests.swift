@@ -26,13 +26,10 @@ struct PeerEntryTests {
             "resolver", "api",
             #""DefaultSubset":"x","Subsets":{"x":{"OnlyPassing":true}},"Failover":{"*":{"Targets":[{"Peer":"east"}]}}"#)
         try shelf.write("resolver", "far", #""Redirect":{"Service":"api","Peer":"east"}"#)
-        var view: ChainView = Shelf.view
-        view.peer = "east"
-        for chain in [try shelf.chain("far"), try shelf.chain("api", view)] {
-            #expect(chain.lines == ["api.default.east.peer = api.default.east.peer"])
-            #expect(chain.targets.values.first?.peer == "east")
-            #expect(chain.protocolText == "tcp" && !chain.isDefault)
-        }
+        let chain: DiscoveryChain = try shelf.chain("far")
+        #expect(chain.lines == ["api.default.east.peer = api.default.east.peer"])
+        #expect(chain.targets.values.first?.peer == "east")
+        #expect(chain.protocolText == "tcp" && !chain.isDefault)
         #expect(try shelf.chain("api").lines == ["x.api.default.dc1 = x.api.default.dc1, or api.default.east.peer"])
         let callable: CallableServices = .init(shelf.registry, fallback: .deny)
         #expect(shelf.registry.services(callableBy: "web", among: ["api"], callable, Shelf.view).present == ["far"])

@@ -276,19 +276,53 @@ import Xds
         #expect(self.resources()[.endpoint].isEmpty)
     }
 
-    @Test func aGatewayShowsPeersOnlyTheirExports() throws {
+    @Test func aRelayLeavesOutTheOwnGateways() throws {
         try self.play(
-            "peer east", "peer west", "instance sidecar db n3 10.1.0.3", self.export("api", to: ["east"]),
-            "in east.peer instance mesh-gateway edge n8 10.1.0.9", Self.localMode, "open 1 g")
-        let matcher: EnvoyMatcher = try self.inbound().filterChainMatcher
-        #expect(
-            matcher.matcherTree.exactMatchMap.map.keys.sorted() == [
-                bundle(of: "east").inboundName(of: "api", in: trustDomain)
-            ])
-        #expect(matcher.onNoMatch.matcher.matcherList.matchers.count == 2)
-        let addresses: [String] = self.resources()[.endpoint].values.map(\.addresses).sorted()
-        #expect(addresses == ["(10.1.0.1)", "(10.2.0.9)", "(10.3.0.9)"])
-        try self.play("link dc2")
-        #expect(try self.inbound().filterChainMatcher.matcherTree.exactMatchMap.map.count == 3)
+            "peer east", "peer west", "in east.peer instance mesh-gateway edge n8 10.1.0.9", Self.localMode, "open 1 g")
+        #expect(self.resources()[.endpoint].values.map(\.addresses).sorted() == ["(10.2.0.9)", "(10.3.0.9)"])
+    }
+
+    /// The server names and suffixes that the gateway accepts, by port.
+    private func entrances() throws -> [UInt32: [String]] {
+        var found: [UInt32: [String]] = [:]
+        for name in self.resources()[.listener].keys {
+            let listener: EnvoyListener = try self.resources().read(.listener, name, as: EnvoyListener.self)
+            let matcher: EnvoyMatcher = listener.filterChainMatcher
+            var names: [String] = Array(matcher.matcherTree.exactMatchMap.map.keys)
+            for one in matcher.onNoMatch.matcher.matcherList.matchers {
+                names.append(one.predicate.singlePredicate.valueMatch.suffix)
+            }
+            found[listener.address.socketAddress.portValue, default: []] += names.sorted()
+        }
+        return found
+    }
+
+    /// The gateway's usual port is 21000. `ExportTests` holds which port is announced.
+    @Test(arguments: 0..<12) func theListenerForPeersHasOnlyExportedNames(seed: Int) throws {
+        var random = SplitMix64(seed: UInt64(seed))
+        try self.play("peer east", "peer west", "instance sidecar db n3 10.1.0.3", "open 1 g")
+        for _ in 0..<16 {
+            let port: String = random.pick(["", "", " 21000", " 0", " 8444", " 8444"])
+            let (service, peer): (String, String) = (random.pick(["api", "db", "*"]), random.pick(["east", "west"]))
+            let mode: String = random.pick(["local", "remote"])
+            let isLinked: Bool = random.below(2) == 0
+            let status: String = try self.play(
+                "tag g peering" + port, self.export(service, to: [peer]), isLinked ? "link dc2" : "unlink dc2",
+                #"proxy g {"MeshGateway":{"Mode":"\#(mode)"}}"#)
+            let services: [String] = service == "*" ? ["api", "db"] : [service]
+            let exports: [String] = services.map { bundle(of: peer).inboundName(of: $0, in: trustDomain) }
+            let found: [UInt32: [String]] = try self.entrances()
+            let usual: [String] = try #require(found[21_000])
+            let (isOwn, isShared): (Bool, Bool) = (port == " 8444", port.isEmpty && !isLinked)
+            let separate: [String]? = isOwn ? exports : nil
+            #expect(found[8444] == separate)
+            if isShared { #expect(usual == exports) } else { #expect(Set(usual).isDisjoint(with: exports)) }
+            let federated: [String] = usual.filter { $0.contains(".internal.") }
+            #expect(federated.count == (isLinked ? 3 : 0))
+            let relays: Bool = isOwn && mode == "local"
+            #expect(usual.contains("." + bundle(of: "east").outboundSuffix) == relays)
+            let works: Bool = isOwn || (isShared && mode != "local")
+            #expect(status.contains("-peering-address") != works)
+        }
     }
 }

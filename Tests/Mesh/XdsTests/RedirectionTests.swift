@@ -48,6 +48,32 @@ struct RedirectionTests {
         return try name(listener.filterChainMatcher)
     }
 
+    @Test func anExtraAddressLeadsToItsServiceOnlyWhileThatIsInTheMeshAndCallable() throws {
+        let stage: Stage = try .init()
+        func chains(port: Int = 80, after events: String...) throws -> [String] {
+            for event in events { _ = try stage.perform(event.split(separator: " ").map(String.init)) }
+            let held: ResourceSet = try #require(stage.held[1])
+            let resource: EncodedResource = try #require(held[.listener][Self.listener])
+            let listener: EnvoyListener = try .init(serializedBytes: resource.message.resource.value)
+            return try (1...4).map { try self.chain(listener, "10.96.0.\($0)", port) }
+        }
+        let plain: String = "original-destination"
+        let first: [String] = try chains(
+            after: "extra API later denied alias",
+            #"entry {"Kind":"service-intentions","Name":"api","Sources":[{"Name":"web","Action":"allow"}]}"#,
+            #"entry {"Kind":"service-intentions","Name":"later","Sources":[{"Name":"web","Action":"allow"}]}"#,
+            #"entry {"Kind":"service-resolver","Name":"alias","Redirect":{"Service":"api"}}"#,
+            "instance sidecar api n1 10.0.0.1", "instance sidecar denied n1 10.0.0.1",
+            "register web-1 transparent web", "sync", "open 1 web-1", "sync")
+        #expect(first == ["api", plain, plain, "alias"])
+        let second: [String] = try chains(after: "instance sidecar later n1 10.0.0.1", "sync")
+        #expect(second == ["api", "later", plain, "alias"])
+        let otherPort: [String] = try chains(port: 81, after: "sync")
+        #expect(otherPort == [plain, plain, plain, plain])
+        let replaced: [String] = try chains(after: "extra later")
+        #expect(replaced == ["later", plain, plain, plain])
+    }
+
     @Test func theOriginalAddressDecides() throws {
         let place = MeshInstance.Place(address: "10.0.0.5", port: 9090)
         let set = try self.snapshot(places: ["api": [place]]).resources()

@@ -81,6 +81,14 @@ final class Stage {
             self.local[words[0]]?.proxyJson = Data(words[1].utf8)
             self.passRegistrations()
             return true
+        // `tag ID TAG [PORT]` sets or removes a tagged address.
+        case "tag":
+            self.local[words[0]]?.taggedAddresses[words[1]] = nil
+            if words.count > 2, let port = UInt32(words[2]) {
+                self.local[words[0]]?.taggedAddresses[words[1], default: .init()].port = port
+            }
+            self.passRegistrations()
+            return true
         // `in DATACENTER EVENT…`
         case "in": return try self.change(words[1], Array(words.dropFirst(2)), in: words[0])
         // `instance plain|sidecar|…-gateway SERVICE NODE ADDRESS [PROXY-JSON]`
@@ -243,6 +251,13 @@ final class Stage {
             ]
             try self.registry.carryOut(
                 LogCommand(writing: String(decoding: try JSONEncoder().encode(fields), as: UTF8.self)))
+        // `extra SERVICE…` gives the services the addresses 10.96.0.1, 10.96.0.2 and so on, with the port 80.
+        case "extra":
+            var addresses: [MeshInstance.Place: String] = [:]
+            for (number, service) in words.enumerated() {
+                addresses[MeshInstance.Place(address: "10.96.0.\(number + 1)", port: 80)] = service
+            }
+            self.obey(self.core.update(extraAddresses: addresses))
         case "stop": self.core.stop()
         case "save": self.save()
         case "restart":

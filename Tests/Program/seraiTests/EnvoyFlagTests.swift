@@ -64,6 +64,8 @@ struct EnvoyFlagTests {
         ("-gateway api -bind-address a=edge.example:80", "-bind-address"),
         ("-gateway api -deregister-after-critical soon", "-deregister-after-critical"),
         ("-gateway ingress -mesh-gateway", "-mesh-gateway"),
+        ("-gateway api -peering-address :8444", "-peering-address"),
+        ("-gateway mesh -peering-address 1.2.3.4", "-peering-address"),
     ])
     func aWrongFlagIsNamed(line: String, flag: String) {
         let failure = #expect(throws: CommandFailure.self) { try self.registration(line) }
@@ -86,6 +88,13 @@ struct EnvoyFlagTests {
     func aMeshGatewayIsCheckedAtItsPort(flags: String) throws {
         let json: String = try self.registration(flags + " -address 10.0.0.5:80")
         #expect(json.contains(#""Kind":"mesh-gateway""#) && json.contains(#""TCP":"10.0.0.5:80""#))
+    }
+
+    @Test(arguments: [true, false]) func theAddressForPeersIsBoundIfItIsLocal(isLocal: Bool) throws {
+        let json: String = try self.registration("-gateway mesh -peering-address 1.2.3.4:8444", isLocal: isLocal)
+        #expect(json.contains(#""TaggedAddresses":{"peering":{"Address":"1.2.3.4","Port":8444}}"#))
+        #expect(json.contains(#""envoy_gateway_bind_addresses":{"peering":"#) == isLocal)
+        #expect(!json.contains("no_default_bind"))
     }
 
     @Test func anAPIGatewayNeedsNoPortForItsCheck() throws {

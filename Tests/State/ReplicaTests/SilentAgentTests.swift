@@ -7,7 +7,7 @@ import Testing
 import Units
 
 @Suite struct SilentAgentTests {
-    private func cluster(servers: Int) -> ReplicaCluster {
+    private func cluster(servers: Int, asking limit: String? = nil) -> ReplicaCluster {
         var settings = ReplicaSettings()
         settings.reconnectTimeout = .seconds(80)
         let cluster = ReplicaCluster(servers: servers, settings: settings)
@@ -18,6 +18,7 @@ import Units
             command.register.node.name = name
             command.register.node.id = "\(name.utf8.reduce(10) { $0 + Int($1) })11111-2222-3333-4444-555555555555"
             command.register.node.address = "10.0.0.1"
+            if name == "agent-1" { command.register.node.meta[SilentAgents.metaKey] = limit }
             command.register.service.id = "web"
             command.register.service.name = "web"
             command.register.checks = [
@@ -53,6 +54,19 @@ import Units
         #expect(self.nodes(cluster) == ["agent-2", "by-hand"])
         #expect(cluster.leaderRegistry.instances(ofService: "web").value.map(\.node.name) == ["agent-2", "by-hand"])
         #expect(cluster.leaderRegistry.checks(onNode: "agent-1").value.isEmpty)
+    }
+
+    @Test(arguments: ["16s", "1h", "0s", "soon"])
+    func anAgentCanOnlyShortenItsOwnLimit(limit: String) {
+        let cluster = self.cluster(servers: 1, asking: limit)
+        self.run(cluster, seconds: 5, alive: ["agent-1", "agent-2"])
+        self.run(cluster, seconds: 22, alive: [])
+        #expect(self.nodes(cluster).count == 3)
+        self.run(cluster, seconds: 30, alive: [])
+        #expect(self.nodes(cluster).contains("agent-1") == (limit != "16s"))
+        #expect(self.nodes(cluster).contains("agent-2"))
+        self.run(cluster, seconds: 75, alive: [])
+        #expect(self.nodes(cluster) == ["by-hand"])
     }
 
     @Test func aDeadServerIsNotTakenForAnAgent() throws {

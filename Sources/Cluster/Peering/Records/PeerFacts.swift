@@ -63,13 +63,3 @@ public struct PeeringToken: Codable, Sendable {
         self = token
     }
 }
-
-extension Registry {
-    var meshRoots: MeshRoots? {
-        self.document(MeshAuthorityState.kind, MeshAuthorityState.name).value.flatMap { document in
-            DecodedDocuments.value(of: [document]) {
-                try? MeshAuthorityState(json: document.body).roots(at: document.modifyIndex)
-            }
-        }
-    }
-}

@@ -1,6 +1,7 @@
 import Certificates
 import ClusterAPI
 import Federation
+import MeshCA
 import Registry
 import Transport
 import Units
@@ -30,6 +31,8 @@ public struct PeeringRecord: Codable, Sendable, Equatable {
     public private(set) var trustDomain: String = ""
     public private(set) var roots: [String] = []
     private(set) var meshProblem: String?
+    /// Set while the leader has `peering.enabled = false`.
+    private var isDisabled: Bool?
     /// The peer has deleted the peering.
     private(set) var isEnded: Bool = false
     /// The document has an alias only while this is false. A restore takes the alias away.
@@ -127,6 +130,7 @@ public struct PeeringRecord: Codable, Sendable, Equatable {
         link.learn(from: facts.link)
         if self.dials, !facts.link.addresses.isEmpty { link.addresses = facts.link.addresses }
         (self.link, self.storedPins, self.meshProblem) = (link, facts.storedPins, nil)
+        guard self.isEnabled else { return }
         if facts.trustDomain == self.trustDomain, facts.roots == self.roots { return }
         (self.trustDomain, self.roots) = ("", [])
         if facts.roots.isEmpty { return }
@@ -139,6 +143,14 @@ public struct PeeringRecord: Codable, Sendable, Equatable {
         } else {
             self.meshProblem = "no mesh calls cross, because the peer's roots are invalid or above 32 KiB"
         }
+    }
+
+    var isEnabled: Bool { self.isDisabled != true }
+
+    /// Without roots, proxies pass no calls. The peer sends them again, and its trust domain stays reserved until then.
+    mutating func setEnabled(_ isEnabled: Bool) {
+        self.isDisabled = isEnabled ? nil : true
+        if !isEnabled { self.roots = [] }
     }
 
     /// A token that the peer has not used yet stays valid.

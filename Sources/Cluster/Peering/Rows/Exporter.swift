@@ -1,3 +1,4 @@
+import JSON
 import MeshPolicy
 import Registry
 import Units
@@ -17,6 +18,7 @@ public struct Exporter: Sendable {
     public private(set) var leftOut: [String] = []
     private let peer: String
     private var applied: LogIndex?
+    private var isLinked: Bool = false
     private var names: (mark: [UInt128], all: [String]) = ([], [])
     private var gateways: [ExportedService.Endpoint] = []
     private var made: [ByteKey: Made] = [:]
@@ -29,14 +31,16 @@ public struct Exporter: Sendable {
     public init(to peer: String) { self.peer = peer }
 
     /// An older state changes nothing.
-    public mutating func update(from registry: Registry) {
-        if let applied, applied >= registry.appliedIndex { return }
-        self.applied = registry.appliedIndex
+    /// - Parameter isLinked: true in a federation.
+    public mutating func update(from registry: Registry, isLinked: Bool) {
+        if let applied, applied > registry.appliedIndex { return }
+        if self.applied == registry.appliedIndex, self.isLinked == isLinked { return }
+        (self.applied, self.isLinked) = (registry.appliedIndex, isLinked)
         let entries: [UInt128] = registry.mark(of: Self.entries)
         if case let mark = entries + [UInt128(registry.servicesIndex)], mark != self.names.mark {
             self.names = (mark, registry.exportedServices.names(for: self.peer, in: registry))
         }
-        let gateways: [ExportedService.Endpoint] = Self.gateways(in: registry)
+        let gateways: [ExportedService.Endpoint] = Self.gateways(in: registry, isLinked: isLinked)
         let before: [ByteKey: Made] = exchange(&self.gateways, with: gateways) == gateways ? self.made : [:]
         let proxies: [String: Set<String>] =
             gateways.isEmpty || self.names.all.isEmpty ? [:] : registry.meshNames().value
@@ -82,15 +86,32 @@ public struct Exporter: Sendable {
     }
 
     /// The order tells nothing about the names of their nodes.
-    private static func gateways(in registry: Registry) -> [ExportedService.Endpoint] {
-        let all: [ExportedService.Endpoint] = registry.meshGateways().map { $0.translated(if: true) }.map { row in
-            ExportedService.Endpoint(
-                address: row.service.address.isEmpty ? row.node.address : row.service.address,
-                port: UInt16(clamping: row.service.port), label: row.status.rawValue)
+    private static func gateways(in registry: Registry, isLinked: Bool) -> [ExportedService.Endpoint] {
+        var all: [ExportedService.Endpoint] = []
+        for row in registry.meshGateways() {
+            if case .closed = Self.entrance(of: row.service, in: registry, isLinked: isLinked) { continue }
+            let far: ServiceHealth = row.translated(if: true)
+            let own: TaggedServiceAddress? = row.service.taggedAddresses.first { $0.tag == PeerEntrance.tag }
+            let hosts: [String] = [own?.address ?? "", far.service.address]
+            all.append(
+                ExportedService.Endpoint(
+                    address: hosts.first { !$0.isEmpty } ?? far.node.address,
+                    port: UInt16(clamping: own?.port ?? far.service.port), label: row.status.rawValue))
         }
         // Critical ones sort first, so they are the first to be left out.
         return all.sorted { ($0.label, $0.address, $0.port) < ($1.label, $1.address, $1.port) }.suffix(
             ExportedService.gatewaysMax)
+    }
+
+    private static func entrance(of gateway: ServiceInstance, in registry: Registry, isLinked: Bool) -> PeerEntrance {
+        let block: JSONValue? = try? JSONValue.parse(gateway.proxyJSON)
+        let written: [String: JSONValue] = block?.fields["Config"]?.fields ?? [:]
+        let bound: JSONValue? =
+            ProxyConfig(written, of: .gateway, at: "").values[PeerEntrance.bindKey]
+            ?? registry.serviceSettings(gateway.name).value.proxyConfig[PeerEntrance.bindKey]
+        var tagged: [String: Int] = [:]
+        for address in gateway.taggedAddresses { tagged[address.tag] = Int(address.port) }
+        return PeerEntrance(port: Int(gateway.port), tagged: tagged, bound: bound, isLinked: isLinked)
     }
 
     private func service(_ name: String, in registry: Registry) -> ExportedService {

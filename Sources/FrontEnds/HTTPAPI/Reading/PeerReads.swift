@@ -19,10 +19,6 @@ extension HTTPAPI {
 
     /// With `?dc`, the name is that of the other datacenter's peer.
     func dispatchPeerRead(_ request: inout APIRequest, _ route: Route) throws(APIError) -> Dispatch {
-        // These are summaries of a whole catalog, which no view has.
-        if route.view == nil, request.has(.answersFromCache) {
-            throw APIError(400, "?peer is not supported for this path")
-        }
         if let forwarder = self.forwarder {
             guard request.asksForView(isFar: true), self.isThisDatacenter(request.query["dc"]),
                 self.cluster.peerNames.contains(request.query["peer"].lowercased()), !self.isRelayed(route)

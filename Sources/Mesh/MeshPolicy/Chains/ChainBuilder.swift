@@ -81,10 +81,6 @@ struct ChainBuilder {
 
     private mutating func start() throws(ChainError) -> NodeName {
         let service = self.spelled(self.service)
-        if let peer = self.view.peer {
-            self.protocolText = self.view.protocol
-            return .resolver(try self.resolve(service, at: peer, by: ResolverEntry(), isSpare: false))
-        }
         guard let router = self.entries.router(of: service) else { return try self.next(service, subset: "") }
         if self.leavesOutRoutes {
             self.effects["protocol"] = self.view.protocol

@@ -113,8 +113,6 @@ public struct ChainView: Sendable, Equatable {
     /// Replaces the timeout of all resolvers.
     public var connectTimeout: Nanoseconds?
     public var meshGatewayMode: String?
-    /// The service is this peer's, so no entry of its name applies.
-    public var peer: String?
 
     public init(datacenter: String, trustDomain: String) {
         self.datacenter = datacenter

@@ -64,6 +64,10 @@ actor ProxyConfigurations {
         }
     }
 
+    func setExtraAddresses(_ addresses: [MeshInstance.Place: String]) {
+        self.obey(self.core.update(extraAddresses: addresses))
+    }
+
     // MARK: - Streams
 
     /// Sends every configuration to the stream from now on, beginning with the current one.

@@ -43,6 +43,8 @@ public struct MeshFacts: Sendable, Equatable {
     public var places: [String: TransparentConnections.Places] = [:]
     /// The addresses at which several services are registered, also services that the proxy may not call.
     public var sharedPlaces: Set<MeshInstance.Place> = []
+    /// More addresses of callable services. They take precedence over those of the catalog.
+    var extraAddresses: [MeshInstance.Place: String] = [:]
 
     public init(trustDomain: String, datacenter: String, fallback: Intention.Action, services: [String] = []) {
         self.trustDomain = trustDomain
@@ -87,10 +89,9 @@ extension ProxySnapshot {
                 identity: identity, registration: registration, settings: settings, role: .api(gateway?.ports ?? []),
                 upstreams: upstreams)
         case .meshGateway:
-            let mode: MeshGatewayMode = registration.meshGatewayMode ?? settings.meshGatewayMode
             self.init(
                 identity: identity, registration: registration, settings: settings,
-                role: .mesh(MeshGateway(settings, mode: mode, registry, facts)), upstreams: [])
+                role: .mesh(MeshGateway(registration, settings, registry, facts)), upstreams: [])
         case .terminatingGateway:
             let services = registry.terminatingGateway(registration.service).value.map {
                 ExternalService.all(behind: $0, among: facts.services, registry, facts)

@@ -12,6 +12,14 @@ extension ProxyCore {
     /// Intentions often outlive their service, and each name costs a cluster and two views.
     private static let mostAbsent: Int = 200
 
+    /// Replaces the addresses that lead to services besides those of the catalog.
+    public mutating func update(extraAddresses: [MeshInstance.Place: String]) -> [ProxyDirective] {
+        self.extraAddresses = extraAddresses.mapValues(\.asciiLowercased)
+        let ids: [String] = self.proxies.keys.sorted().filter { self.proxies[$0]?.snapshot?.redirected != nil }
+        self.build(ids)
+        return self.finish()
+    }
+
     /// Returns false as long as the services are unknown. So a proxy never gets only some of them.
     mutating func addCallable(
         by proxy: ProxyRegistration, _ visibility: CatalogVisibility, _ registry: Registry, _ facts: inout MeshFacts
@@ -40,6 +48,11 @@ extension ProxyCore {
         let awaited: [String] = Array(absent.lazy.filter { visibility.shows(service: $0) }.prefix(Self.mostAbsent))
         facts.callable = Set((services + awaited).prefix(Self.mostCallable)).sorted()
         facts.sharedPlaces = overview.shared
+        if !self.extraAddresses.isEmpty {
+            // An intention alone must not divert the calls of a service that is still outside of the mesh.
+            let meshed: Set<String> = Set(services.prefix(Self.mostCallable))
+            facts.extraAddresses = self.extraAddresses.filter { meshed.contains($0.value) }
+        }
         for service in facts.callable { facts.places[service] = self.places(of: service, visibility) }
         return true
     }

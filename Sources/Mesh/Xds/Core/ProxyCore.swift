@@ -25,6 +25,8 @@ public struct ProxyCore: Sendable {
     /// The other datacenters to which there is a link.
     var datacenters: Set<String> = []
     var peers: Peers = .init()
+    /// The services at addresses that the catalog does not know, in lower case.
+    var extraAddresses: [MeshInstance.Place: String] = [:]
     var secrets = Secrets()
     var queryResults: [QueryCall: QueryResult] = [:]
     var gates: GateHistory

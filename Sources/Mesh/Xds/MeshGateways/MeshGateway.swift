@@ -1,4 +1,5 @@
 import EnvoyProtocol
+import JSON
 import MeshPolicy
 import Registry
 import SwiftProtobuf
@@ -20,6 +21,9 @@ public struct MeshGateway: Sendable, Equatable {
     let portNames: [String: Set<String>]
     private(set) var clusters: [MeshCluster] = []
     private(set) var entrances: [Entrance] = []
+    let peerEntrance: PeerEntrance
+    /// Why calls from or to peers fail.
+    private(set) var problems: [String] = []
 
     /// Where the connections with one server name go.
     struct Entrance: Sendable, Equatable {
@@ -27,18 +31,32 @@ public struct MeshGateway: Sendable, Equatable {
         var cluster: String
         var statistics: String
         var maxConnections: Int
+        var isExport: Bool
     }
 
-    init(_ settings: ServiceSettings, mode: MeshGatewayMode, _ registry: Registry, _ facts: MeshFacts) {
+    init(_ registration: ProxyRegistration, _ settings: ServiceSettings, _ registry: Registry, _ facts: MeshFacts) {
         (self.services, self.portNames) = (facts.services, facts.portNames)
+        let entrance = PeerEntrance(
+            port: registration.port, tagged: registration.taggedAddresses.mapValues(\.port),
+            bound: registration.config[PeerEntrance.bindKey] ?? settings.proxyConfig[PeerEntrance.bindKey],
+            isLinked: !facts.linked.isEmpty)
+        self.peerEntrance = entrance
+        if case .closed(let reason) = entrance, facts.exported.peers.contains(where: { facts.peers[$0] != nil }) {
+            self.problems.append("peers can't enter, because \(reason)")
+        }
         for datacenter in facts.linked.sorted() {
             var target = MeshCluster.Target(facts.identity(ServiceInstance.meshGatewayKind, in: datacenter))
             (target.relay, target.gatewayMode) = (.datacenter, .remote)
             let name: String = "\(datacenter).internal.\(facts.trustDomain)".asciiLowercased
             self.add(target, as: name, serverNames: ["*." + name], settings.upstreamDefaults)
         }
-        // A peer can use this entrance too, and it chooses the endpoints. So the operator must ask for it.
-        for (name, peer) in facts.peers.sorted(by: { $0.key < $1.key }) where mode == .local {
+        // A peer chooses the endpoints of this relay, so it must never get the address of a listener that has it.
+        let isLocal: Bool = (registration.meshGatewayMode ?? settings.meshGatewayMode) == .local
+        let mayRelay: Bool = entrance == .own || facts.exported.isEmpty
+        if isLocal, !mayRelay, !facts.peers.isEmpty {
+            self.problems.append("the mode local does not lead to peers, because this cluster also exports services")
+        }
+        for (name, peer) in facts.peers.sorted(by: { $0.key < $1.key }) where isLocal && mayRelay {
             var target = MeshCluster.Target(facts.identity(ServiceInstance.meshGatewayKind, in: Place.of(peer: name)))
             (target.relay, target.gatewayMode, target.bundle) = (.datacenter, .remote, peer)
             self.add(
@@ -51,11 +69,14 @@ public struct MeshGateway: Sendable, Equatable {
             for (name, target) in Self.targets(of: service, registry, facts)
             where !name.contains("*") && seen.insert(name).inserted {
                 // Only linked datacenters need this name. It tells anybody that the service exists.
-                var names: [String] = facts.linked.isEmpty ? [] : [name]
-                if target.subset.isEmpty, target.port.isEmpty {
-                    names += facts.importers(of: service).map { $0.inboundName(of: service, in: facts.trustDomain) }
+                let names: [String] = facts.linked.isEmpty ? [] : [name]
+                var exports: [String] = []
+                if target.subset.isEmpty, target.port.isEmpty, entrance == .own || entrance == .shared {
+                    exports = facts.importers(of: service).map { $0.inboundName(of: service, in: facts.trustDomain) }
                 }
-                self.add(target, as: MeshName.relayed(name), serverNames: names, settings.upstream(service))
+                self.add(
+                    target, as: MeshName.relayed(name), serverNames: names, exports: exports, settings.upstream(service)
+                )
             }
         }
     }
@@ -81,15 +102,18 @@ public struct MeshGateway: Sendable, Equatable {
     }
 
     private mutating func add(
-        _ target: MeshCluster.Target, as name: String, serverNames: [String], _ written: UpstreamSettings
+        _ target: MeshCluster.Target, as name: String, serverNames: [String], exports: [String] = [],
+        _ written: UpstreamSettings
     ) {
-        guard let serverName = serverNames.first else { return }
+        guard let serverName = serverNames.first ?? exports.first else { return }
         let statistics: String =
             target.relay == .datacenter
             ? "mesh_gateway_remote.default.\(MeshName.place(of: target.service))" : "mesh_gateway_local.default"
         let limit: Int = written.limits.maxConnections ?? EdgeLimits.relayedConnections
-        self.entrances += serverNames.map {
-            Entrance(serverName: $0, cluster: name, statistics: statistics, maxConnections: limit)
+        self.entrances += (serverNames + exports).map {
+            Entrance(
+                serverName: $0, cluster: name, statistics: statistics, maxConnections: limit,
+                isExport: exports.contains($0))
         }
         var settings: UpstreamSettings = written
         // A second attempt must fit into the 5 s for which the caller waits.
@@ -105,7 +129,7 @@ public struct MeshGateway: Sendable, Equatable {
 extension ProxySnapshot {
     /// Each server name has a filter chain. Envoy's `sni_cluster` would let anybody name the bootstrap's clusters, such as the agent.
     func addMeshGateway(_ gateway: MeshGateway, at places: [MeshInstance.Place], _ set: inout ResourceSet) throws {
-        var chains: [EnvoyFilterChain] = []
+        var (chains, exports): ([EnvoyFilterChain], [EnvoyFilterChain]) = ([], [])
         for cluster in gateway.clusters {
             set.insert(.cluster, try EncodedResource(cluster.name, try self.plainMessage(cluster)))
         }
@@ -117,7 +141,10 @@ extension ProxySnapshot {
                 try .limit(connections: entrance.maxConnections),
                 try self.connections(entrance.statistics, to: entrance.cluster),
             ]
-            chains.append(chain)
+            if entrance.isExport, gateway.peerEntrance == .own { exports.append(chain) } else { chains.append(chain) }
+        }
+        if gateway.peerEntrance == .own, let place = self.gatewayAddresses?.forPeers {
+            set.insert(.listener, try self.listener(byServerName: exports, at: place, clusters: gateway.clusters))
         }
         for place in places {
             set.insert(.listener, try self.listener(byServerName: chains, at: place, clusters: gateway.clusters))

@@ -102,7 +102,7 @@ extension ProxyCore {
                 view.spoken == nil
             {
                 reasons.append(
-                    "\(target.service.service) is not exported by the peer \(peer.name), or has no sidecar or no mesh gateway there"
+                    "\(target.service.service) is not exported by the peer \(peer.name), or has no sidecar or no mesh gateway for peers there"
                 )
             }
             let seen: CatalogVisibility = visibility.at(target.gatewayMode == .local ? nil : target.service.datacenter)
@@ -147,12 +147,17 @@ extension ProxyCore {
                 address: own.address.isEmpty ? self.identity.advertiseAddress : own.address, port: own.port)
         }
         let all: [ServiceHealth] = rows + rows.map { $0.translated(if: true) }
-        return here
-            + all.map { row in
-                MeshInstance.Place(
-                    address: row.service.address.isEmpty ? row.node.address : row.service.address,
-                    port: Int(row.service.port))
+        var places: [MeshInstance.Place] = here
+        for row in all {
+            let host: String = row.service.address.isEmpty ? row.node.address : row.service.address
+            places.append(MeshInstance.Place(address: host, port: Int(row.service.port)))
+            for tagged in row.service.taggedAddresses where tagged.tag == PeerEntrance.tag {
+                for address in [host, tagged.address] where !address.isEmpty {
+                    places.append(MeshInstance.Place(address: address, port: Int(tagged.port)))
+                }
             }
+        }
+        return places
     }
 
     /// Two networks may use the same addresses.

@@ -86,6 +86,13 @@ public final class Xds: Sendable {
     /// Call this before `start`. The API can't be an argument of `init`, because its routes show the proxies.
     public func executeQueries(with api: @escaping LocalAPI) async { await self.configurations.use(api) }
 
+    /// Transparent proxies send connections to these addresses to the named services, if those are in the mesh and may be
+    /// called. Each call replaces all addresses. They are not saved, so set them before `listen`.
+    /// - Parameter addresses: IP addresses in their shortest form.
+    public func setExtraAddresses(_ addresses: [MeshInstance.Place: String]) async {
+        await self.configurations.setExtraAddresses(addresses)
+    }
+
     /// Starts to follow the state that proxies need. Call this before `listen`.
     public func start() async { await self.configurations.start() }
 

@@ -12,6 +12,9 @@ import Units
 struct ThisProcess: ProcessAPI {
     /// The API reports on the file system that contains this directory.
     var dataDirectory: String
+    var readiness: NodeReadiness
+
+    func whyNotReady() async -> String? { await self.readiness.whyNot() }
 
     func followLog(_ level: Logger.Level, asJSON: Bool) -> (any LogFollower)? {
         LogFollowers.shared.follow(level, asJSON: asJSON)

@@ -1,0 +1,21 @@
+import ArgumentParser
+import KubeClient
+import KubeController
+import Logging
+
+struct KeysCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "keys", abstract: "Creates the chart's keys and tokens, unless they exist")
+
+    @Option(name: .customLong("release-namespace"), help: .init("The chart's namespace.", valueName: "name"))
+    var namespace: String
+
+    @Option(name: .customLong("external-ca"), help: .init("The CA of servers outside Kubernetes.", valueName: "pem"))
+    var externalCA: String?
+
+    func run() async throws {
+        let logger = Logger(label: "keys") { StreamLogHandler.standardError(label: $0) }
+        let keys = ChartKeys(namespace: self.namespace, kube: try KubeClient(), logger: logger)
+        try await keys.create(externalCA: self.externalCA)
+    }
+}

@@ -1,0 +1,12 @@
+import ArgumentParser
+
+public struct KubernetesCommand: AsyncParsableCommand {
+    public static let configuration = CommandConfiguration(
+        commandName: "kubernetes", abstract: "Runs the parts of the Helm chart in their pods",
+        subcommands: [
+            AccessCommand.self, ControllerCommand.self, KeysCommand.self, PrepareNodeCommand.self,
+            PreparePodCommand.self, SidecarCommand.self,
+        ])
+
+    public init() {}
+}

@@ -1,0 +1,84 @@
+import JSON
+import KubeMapping
+
+/// What the service accounts of one Kubernetes get by a login.
+public struct AccessPlan: Sendable {
+    public struct Rule: Sendable, Equatable {
+        public let selector: String
+        public let bindType: String
+        public let bindName: String
+    }
+
+    /// Servers add a dash and 8 digits. The name comes from signed claims, whereas a login's meta is the pod's own word.
+    static let tokenNameFormat: String = "${value.namespace}/${value.account}"
+    static let claims: [String: String] = [
+        "/kubernetes.io/namespace": "namespace", "/kubernetes.io/serviceaccount/name": "account",
+    ]
+    private static let controller: String = "serai-controller"
+
+    let clusterName: String
+    let namespace: String
+    let grants: NameGrants
+    let syncs: Bool
+
+    /// - Parameter namespace: that of the controller.
+    public init(clusterName: String, namespace: String, grants: NameGrants, syncs: Bool) {
+        self.clusterName = clusterName
+        self.namespace = namespace
+        self.grants = grants
+        self.syncs = syncs
+    }
+
+    /// The name of the controller's policy, and of its node.
+    var syncName: String { "k8s-sync-\(self.clusterName)" }
+
+    var syncPolicy: String {
+        """
+        node "\(self.syncName)" { policy = "write" }
+        session "\(self.syncName)" { policy = "write" }
+        node_prefix "" { policy = "read" }
+        service_prefix "" { policy = "write" }
+        """
+    }
+
+    static let dnsPolicy: String = """
+        node_prefix "" { policy = "read" }
+        service_prefix "" { policy = "read" }
+        """
+
+    /// They give a service identity to exactly the accounts that `NameGrants.allows`.
+    public var rules: [Rule] {
+        var rules: [Rule] = []
+        if self.syncs {
+            let selector: String = Self.selector(Self.controller, in: self.namespace)
+            rules.append(Rule(selector: selector, bindType: "policy", bindName: self.syncName))
+        }
+        for namespace in self.grants.namespaces {
+            let patterns = Set<String>(self.grants.patterns[namespace] ?? [])
+            for pattern in patterns.sorted() where !NameGrants.isReserved(pattern) {
+                let selector: String = Self.selector(pattern, in: namespace)
+                rules.append(Rule(selector: selector, bindType: "service", bindName: "${value.account}"))
+            }
+        }
+        return rules
+    }
+
+    /// The identity of `web` covers `web-sidecar-proxy`, so no account may have that name.
+    private static func selector(_ pattern: String, in namespace: String) -> String {
+        let start: String = #"value.namespace == "\#(namespace)" and value.account"#
+        guard pattern.hasSuffix("*") else { return #"\#(start) == "\#(pattern)""# }
+        let reserved: String = "^consul$|-sidecar-proxy$"
+        return #"\#(start) matches "^\#(pattern.dropLast()).*" and value.account not matches "\#(reserved)""#
+    }
+
+    /// True if a token of the auth method has something that `rules` no longer give.
+    public func revokes(_ token: JSONValue) -> Bool {
+        let owner: [Substring] = (token["Name"].text ?? "").dropLast(9).split(separator: "/")
+        guard owner.count == 2 else { return true }
+        let (namespace, account): (String, String) = (String(owner[0]), String(owner[1]))
+        let isService: Bool = token["ServiceIdentities"].elements.contains { $0["ServiceName"].text == account }
+        if isService, !self.grants.allows(account, in: namespace) { return true }
+        let maySync: Bool = self.syncs && namespace == self.namespace && account == Self.controller
+        return !maySync && token["Policies"].elements.contains { $0["Name"].text == self.syncName }
+    }
+}

@@ -1,0 +1,155 @@
+import APIClient
+import Certificates
+import Cryptography
+import FoundationEssentials
+import JSON
+import KubeClient
+import KubeMapping
+import Logging
+import Units
+
+/// The Secrets and the CA that the chart's pods mount. Helm does not own them, so they outlive a release, as its volumes do.
+public struct ChartKeys: Sendable {
+    /// A server may be added at any time. An expiry would protect nothing, because the token contains the cluster key.
+    private static let serverTokenSeconds: Int64 = 50 * 365 * UnixSeconds.day
+
+    private let kube: KubeClient
+    private let base: String
+    private let logger: Logger
+
+    public init(namespace: String, kube: KubeClient, logger: Logger) {
+        self.kube = kube
+        self.base = "/api/v1/namespaces/\(namespace)"
+        self.logger = logger
+    }
+
+    /// Creates what is missing. It replaces no key or token.
+    /// - Parameter externalCA: in PEM. Nil if the chart runs the servers.
+    public func create(externalCA: String?) async throws {
+        try await repeatSetup("creating the keys", logger: self.logger) {
+            if let externalCA {
+                try await self.publish(externalCA: externalCA)
+            } else {
+                try await self.publish(authorityOf: self.serverToken())
+                _ = try await self.accessToken("serai-admin", slot: "initial_management")
+            }
+            _ = try await self.dnsToken()
+        }
+    }
+
+    func dnsToken() async throws -> String { try await self.accessToken("serai-dns", slot: "dns") }
+
+    /// Replaces the servers' join token and the CA after a rotation of the cluster key, and the token after its revocation.
+    func follow(_ serai: any AgentAPI) async throws {
+        var token: JoinToken = try await self.serverToken()
+        let key: JSONValue = try await serai.setupCall(.GET, "/v1/operator/cluster-key")
+        guard key["Step"].text == "none" else {
+            return self.logger.warning("the cluster key is being rotated: run helm upgrade again afterwards")
+        }
+        let known: [JSONValue] = try await serai.setupCall(.GET, "/v1/operator/join-tokens")["Tokens"].elements
+        let isRevoked: Bool = known.contains { $0["ID"].text == token.id && $0["State"].text == "revoked" }
+        let endsSoon: Bool = token.expiry < UnixSeconds.now().adding(seconds: Self.serverTokenSeconds / 2)
+        if isRevoked || endsSoon || key["Pin"].text != Hex.encode(token.pin) {
+            let order = JSONValue(texts: ["Role": "server", "TTL": "\(Self.serverTokenSeconds)s"])
+            let made: JSONValue = try await serai.setupCall(.PUT, "/v1/operator/join-token", order)
+            token = try JoinToken.decode(made["Token"].text ?? "")
+            try await self.write(["token": token.text], to: self.read(.secrets, "serai-keys"))
+        }
+        try await self.publish(authorityOf: token)
+    }
+
+    private func serverToken() async throws -> JoinToken {
+        let stored: Stored = try await self.read(.secrets, "serai-keys")
+        if stored.version != nil {
+            do { return try JoinToken.decode(stored.data["token"] ?? "") } catch {
+                throw SetupFailure("The Secret serai-keys needs a server's join token under `token`: \(error)")
+            }
+        }
+        guard try await self.kube.get("\(self.base)/persistentvolumeclaims/data-serai-server-0") == nil else {
+            throw SetupFailure(
+                """
+                The servers have volumes, but the Secret serai-keys is missing, and a new key would not fit their data. \
+                Restore the Secret: it has a server's join token under `token`. Or delete the claims data-serai-server-N, \
+                which discards the data.
+                """)
+        }
+        let token = try JoinToken(role: .server, secret: ClusterSecret.generate(), lifetime: Self.serverTokenSeconds)
+        try await self.write(["token": token.text], to: stored)
+        return token
+    }
+
+    /// The Secret also has the token as a configuration file, which keeps it out of the process's arguments.
+    private func accessToken(_ name: String, slot: String) async throws -> String {
+        let stored: Stored = try await self.read(.secrets, name)
+        let text: String = stored.data["token"] ?? UUID().uuidString.lowercased()
+        let token: String = text.trimmed
+        guard UUID(uuidString: token) != nil else {
+            throw SetupFailure("The Secret \(name) needs a UUID under `token`")
+        }
+        let file: String = #"{"acl": {"tokens": {"\#(slot)": "\#(token)"}}}"#
+        try await self.write(["token": text, "acl.json": file], to: stored)
+        return token
+    }
+
+    // MARK: - The CA
+
+    private func publish(authorityOf token: JoinToken) async throws {
+        guard let secret = token.clusterSecret else {
+            throw SetupFailure("The Secret serai-keys has an agent's join token, but needs a server's")
+        }
+        let fresh = try Certificate(der: CertificateAuthority(secret).certificateDER)
+        let stored: Stored = try await self.read(.configmaps, "serai-ca")
+        // Two certificates of one CA may differ in their signatures.
+        let old: Certificate? = try? Certificate(der: PEM(stored.data["ca.pem"] ?? "").bytes)
+        let kept: Certificate = old.flatMap { $0.content == fresh.content ? $0 : nil } ?? fresh
+        try await self.write(["ca.pem": kept.pem, "cluster-id": token.clusterID], to: stored)
+    }
+
+    private func publish(externalCA pem: String) async throws {
+        let id: String
+        do {
+            let authorities: [[UInt8]] = try PEM.all(in: pem).map(\.bytes)
+            id = try JoinProof(JoinJWT(datacenter: "", jwt: ""), trusting: authorities).verifier.clusterID
+        } catch {
+            throw SetupFailure("externalServers.ca can't be used: \(error)")
+        }
+        // The id names a folder on each node.
+        guard UUID(uuidString: id) != nil else { throw SetupFailure("externalServers.ca has no cluster's id") }
+        try await self.write(["ca.pem": pem, "cluster-id": id], to: self.read(.configmaps, "serai-ca"))
+    }
+
+    // MARK: - Secrets and ConfigMaps
+
+    private enum Kind: String { case secrets, configmaps }
+
+    private struct Stored {
+        let kind: Kind
+        let name: String
+        /// Nil if the object does not exist.
+        let version: String?
+        let data: [String: String]
+    }
+
+    private func read(_ kind: Kind, _ name: String) async throws -> Stored {
+        let object: JSONValue = try await self.kube.get("\(self.base)/\(kind.rawValue)/\(name)") ?? .null
+        var data: [String: String] = object["data"].texts
+        if kind == .secrets { data = try data.mapValues { String(decoding: try Base64.decode($0), as: UTF8.self) } }
+        return Stored(kind: kind, name: name, version: object["metadata"]["resourceVersion"].text, data: data)
+    }
+
+    /// Keeps other keys. Fails if somebody has written the object since it was read.
+    private func write(_ data: [String: String], to stored: Stored) async throws {
+        if data.allSatisfy({ stored.data[$0.key] == $0.value }) { return }
+        var meta: [String: String] = ["name": stored.name]
+        meta["resourceVersion"] = stored.version
+        let encoded: [String: String] = stored.kind == .secrets ? data.mapValues { Base64.encode($0.utf8) } : data
+        let object: [String: JSONValue] = ["metadata": JSONValue(texts: meta), "data": JSONValue(texts: encoded)]
+        let collection: String = "\(self.base)/\(stored.kind.rawValue)"
+        if stored.version == nil {
+            try await self.kube.create(collection, JSONValue(object))
+        } else {
+            try await self.kube.patch("\(collection)/\(stored.name)", JSONValue(object))
+        }
+        self.logger.info("wrote \(stored.kind.rawValue)/\(stored.name)")
+    }
+}

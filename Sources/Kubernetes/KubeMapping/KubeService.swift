@@ -1,0 +1,50 @@
+import JSON
+
+/// A Service of Kubernetes.
+public struct KubeService: KubeObject {
+    public struct Port: Sendable, Equatable {
+        /// It may be empty if the Service has only one port.
+        public var name: String
+        public var port: Int
+        public var nodePort: Int?
+        public var isTCP: Bool
+    }
+
+    public enum Kind: String, Sendable {
+        case clusterIP = "ClusterIP"
+        case nodePort = "NodePort"
+        case loadBalancer = "LoadBalancer"
+        case externalName = "ExternalName"
+    }
+
+    public var meta: ObjectMeta
+    public var kind: Kind
+    /// Empty for a headless Service.
+    public var clusterIPs: [String]
+    public var externalIPs: [String]
+    /// The addresses or host names of the load balancer.
+    public var ingress: [String]
+    public var ports: [Port]
+
+    public init(_ json: JSONValue) {
+        let spec: JSONValue = json["spec"]
+        self.meta = ObjectMeta(of: json)
+        self.kind = spec["type"].text.flatMap(Kind.init(rawValue:)) ?? .clusterIP
+        self.clusterIPs = spec["clusterIPs"].elements.compactMap(\.text).filter { $0 != "None" }
+        self.externalIPs = spec["externalIPs"].elements.compactMap(\.text)
+        self.ingress = json["status"]["loadBalancer"]["ingress"].elements.compactMap {
+            $0["ip"].text ?? $0["hostname"].text
+        }
+        self.ports = spec["ports"].elements.map { port in
+            Port(
+                name: port["name"].text ?? "", port: Int(port["port"].integer ?? 0),
+                nodePort: port["nodePort"].integer.map { Int($0) }, isTCP: port["protocol"].text ?? "TCP" == "TCP")
+        }
+    }
+
+    /// The port whose name or number `service-port` has, or the first one. Nil if there is no such port.
+    public var chosenPort: Port? {
+        guard let wanted = self.meta.annotations["service-port"] else { return self.ports.first }
+        return self.ports.first { $0.name == wanted || $0.port == Int(wanted) }
+    }
+}

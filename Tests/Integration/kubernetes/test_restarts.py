@@ -1,0 +1,152 @@
+"""Calls and writes go on while each part is replaced."""
+
+import contextlib
+import itertools
+import ssl
+import time
+
+import kube
+import pytest
+import releases
+from apps import App, Pod
+from harness import Load, eventually, stays
+from releases import COMPONENT
+
+
+@contextlib.contextmanager
+def calls(vm, what):
+    """A pod calls a Deployment by the name of its Service. No call may fail."""
+    api, web = App("api").deploy(2).expose(), App("web").start("node-1")
+    vm.allow(web.name, api.name)
+    callees, caller = api.pods(), web.pod()
+    caller.reaches(api.url, "api")
+    eventually(lambda: all(map(caller.would_call, callees)), seconds=10)
+    with Load(lambda: caller.call(api.url), what, pause=0.05) as load:
+        yield api
+    kube.figure(f"{what}, {load.count} calls", len(load.failures), "failed", most=0)
+    assert not caller.restarts()
+
+
+@contextlib.contextmanager
+def writes(vm, what):
+    folder, numbers, acknowledged = kube.unique("written"), itertools.count(), set()
+
+    def write():
+        key = f"{folder}/{next(numbers)}"
+        if (answer := vm.ask(f"/v1/kv/{key}", "PUT", "x")).ok:
+            acknowledged.add(key)
+        return answer
+
+    with Load(write, f"writes during {what}", pause=0.05):
+        yield
+    lost = acknowledged - set(vm.call(f"/v1/kv/{folder}/?keys&consistent"))
+    kube.figure(f"{what}, {len(acknowledged)} writes", len(lost), "lost", most=0)
+
+
+def uids(component):
+    return {pod["metadata"]["uid"] for pod in kube.living("serai", COMPONENT + component)}
+
+
+def synced(vm):
+    app = App("files", meshed=False).start().expose(service_sync="true")
+    vm.finds(f"{app.name}-apps", 1, seconds=40)
+    return f"{app.name}-apps"
+
+
+def test_a_rollout_of_the_application(vm):
+    with calls(vm, "a rollout of the application") as api:
+        kube.roll("apps", f"deployment/{api.name}")
+        eventually(lambda: len(kube.pods("apps", f"app={api.name}")) == 2, seconds=40, pause=0.5)
+    eventually(lambda: len(vm.instances(api.name)) == 2, seconds=5)
+
+
+def test_a_rollout_of_the_agents(vm):
+    with calls(vm, "a rollout of the agents") as api:
+        kube.roll("serai", "daemonset/serai-agent")
+        # Envoy needs a moment to connect again, and may then get other listeners.
+        stays(lambda: vm.in_dns(api.name) == 2, seconds=5)
+
+
+def test_an_upgrade_of_the_servers_and_a_drain(vm):
+    what, before = "an upgrade of the servers and a drain", uids("server")
+    with calls(vm, what), writes(vm, what):
+        releases.install(f"--set servers.config.node_meta.round={kube.unique('round')}")
+        assert not before & uids("server")
+        nodes = [pod["spec"]["nodeName"] for pod in kube.living("serai", COMPONENT + "server")]
+        # It has two servers, so only the disruption budget keeps the quorum.
+        fuller = max(nodes, key=nodes.count)
+        try:
+            kube.kubectl(
+                "drain", fuller, "--pod-selector", COMPONENT + "server", "--delete-emptydir-data", "--timeout=80s"
+            )
+            releases.wait()
+        finally:
+            kube.kubectl("uncordon", fuller)
+
+
+def test_tokens_and_the_webhooks_certificate_of_one_minute_are_renewed(vm):
+    def tokens():
+        return {one["AccessorID"] for one in vm.call("/v1/acl/tokens?authmethod=kubernetes")}
+
+    webhook = (Pod(kube.living("serai", COMPONENT + "controller")[0]).address, 8443)
+    with calls(vm, "the renewal of tokens") as api:
+        old, certificate, before = tokens(), ssl.get_server_certificate(webhook), vm.instances(api.name)
+        assert old
+        stays(api.dry_run, lambda answer: answer.status == 201, seconds=62, pause=1)
+        assert not old & tokens() and ssl.get_server_certificate(webhook) != certificate
+        assert vm.instances(api.name) == before
+        for pod in api.pods():
+            assert not pod.restarts() and int(pod.envoy("/stats?filter=^server.uptime").split()[-1]) >= 55
+        # Only a sidecar with a valid token learns of a new intention.
+        late = App("late").start()
+        vm.allow(late.name, api.name)
+        synced(vm)
+        late.pod().reaches(api.url, "api")
+
+
+def test_without_the_webhook_only_annotated_pods_are_refused(vm):
+    name, web = synced(vm), App("web")
+    before = vm.instances(name)
+    try:
+        kube.kubectl("-n", "serai", "scale", "deployment/serai-controller", "--replicas=0")
+        eventually(lambda: not kube.pods("serai", COMPONENT + "controller"), seconds=20, pause=0.3)
+        assert "failed calling webhook" in web.dry_run().text
+        App("plain", meshed=False).start().pod()
+        lost = '[{"op": "remove", "path": "/webhooks/0/clientConfig/caBundle"}]'
+        kube.kubectl("patch", "mutatingwebhookconfiguration/serai", "--type=json", "-p", lost)
+    finally:
+        kube.kubectl("-n", "serai", "scale", "deployment/serai-controller", "--replicas=2")
+    eventually(web.dry_run, lambda answer: "serai-proxy" in answer.text, seconds=30, pause=0.5)
+    synced(vm)
+    assert vm.instances(name) == before
+
+
+@pytest.mark.parametrize("event", ["deletion_of_all_pods", "reinstallation"])
+def test_the_data_outlasts_a(vm, event):
+    key = f"/v1/kv/{kube.unique('kept')}"
+    vm.call(key, "PUT", "x")
+    releases.INSTALLED.unlink()
+    if event == "reinstallation":
+        releases.shell("helm uninstall serai -n serai --wait --cascade foreground")
+        releases.install()
+    else:
+        kube.kubectl("-n", "serai", "delete", "pods", "--all", "--now")
+    releases.wait()
+    releases.INSTALLED.write_text(releases.fingerprint())
+    eventually(lambda: vm.call(key), seconds=40)
+    web = App("web")
+    eventually(web.dry_run, lambda answer: answer.status == 201, seconds=10)
+    web.start().pod()
+    vm.finds(web.name, 1)
+
+
+# This comes last, because Kubernetes' own controllers pause for up to a minute afterwards.
+def test_a_restart_of_the_api_server_removes_nothing(vm):
+    with calls(vm, "a restart of the API server") as api:
+        names = (api.name, synced(vm))
+        before = [vm.instances(name) for name in names]
+        with kube.api_server_away():
+            time.sleep(3)
+        stays(lambda: [vm.instances(name) for name in names], before.__eq__, seconds=10, pause=0.5)
+    (pod := api.pods()[0]).delete_by_force()
+    eventually(lambda: pod.uid not in str(vm.instances(api.name)), what="the agent watches again", seconds=20)

@@ -1,0 +1,88 @@
+{{- define "serai.image" -}}
+{{ .Values.image | default (printf "docker.io/library/serai:%s" .Chart.AppVersion) }}
+{{- end }}
+
+{{- define "serai.names" -}}
+{{ .Values.names | default dict | toJson }}
+{{- end }}
+
+{{- define "serai.jwksURL" -}}
+{{ .Values.issuer.jwksURL | default "https://kubernetes.default.svc/openid/v1/jwks" }}
+{{- end }}
+
+{{/* Takes the component. */}}
+{{- define "serai.labels" -}}
+{app.kubernetes.io/name: serai, app.kubernetes.io/component: {{ . }}}
+{{- end }}
+
+{{/* Service links would add variables that begin with SERAI_. */}}
+{{- define "serai.pod" -}}
+enableServiceLinks: false
+nodeSelector: {kubernetes.io/os: linux}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 8300
+  runAsGroup: 8300
+  fsGroup: 8300
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- with .Values.imagePullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "serai.container" -}}
+image: {{ include "serai.image" . | quote }}
+imagePullPolicy: {{ .Values.imagePullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+{{- end }}
+
+{{/* A server or agent keeps serving until all nodes have taken it out of its Services. */}}
+{{- define "serai.serving" -}}
+readinessProbe:
+  httpGet: {scheme: HTTPS, port: 8501, path: /v1/agent/ready}
+  periodSeconds: 2
+  timeoutSeconds: 3
+  failureThreshold: 5
+lifecycle: {preStop: {sleep: {seconds: 5}}}
+{{- end }}
+
+{{/* Takes the component. The pods share a node only if they must. */}}
+{{- define "serai.spread" -}}
+affinity:
+  podAntiAffinity:
+    preferredDuringSchedulingIgnoredDuringExecution:
+      {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: {{ . }}
+          labelSelector: {matchLabels: {{ include "serai.labels" $ }}}
+      {{- end }}
+{{- end }}
+
+{{- define "serai.issuerCA" -}}
+- name: ISSUER_CA
+  {{- if .Values.issuer.ca }}
+  value: {{ quote .Values.issuer.ca }}
+  {{- else }}
+  valueFrom: {configMapKeyRef: {name: kube-root-ca.crt, key: ca.crt}}
+  {{- end }}
+{{- end }}
+
+{{/* Gives a role to the service account of the same name. Takes a list: the chart, the role's kind, the name. */}}
+{{- define "serai.binding" -}}
+{{- $namespace := (index . 0).Release.Namespace | quote -}}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ index . 1 }}Binding
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ index . 1 }}, name: {{ index . 2 }}}
+subjects: [{kind: ServiceAccount, name: {{ index . 2 }}, namespace: {{ $namespace }}}]
+metadata:
+  name: {{ index . 2 }}
+  {{- if eq (index . 1) "Role" }}
+  namespace: {{ $namespace }}
+  {{- end }}
+{{- end }}

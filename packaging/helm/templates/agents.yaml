@@ -1,0 +1,129 @@
+{{- $namespace := quote .Release.Namespace }}
+{{- $labels := include "serai.labels" "agent" }}
+{{- $chart := include "serai.agentConfiguration" . | fromYaml | toJson }}
+{{- $values := .Values.agents.config | default dict | toJson }}
+{{- $joinToken := .Values.externalServers.joinTokenSecret }}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: serai-agent, namespace: {{ $namespace }}}
+automountServiceAccountToken: {{ .Values.mesh.enabled }}
+{{- if .Values.mesh.enabled }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: serai-agent}
+rules:
+  - {apiGroups: [""], resources: [pods], verbs: [get, list, watch]}
+  - {apiGroups: [""], resources: [services], verbs: [list, watch]}
+---
+{{ include "serai.binding" (list . "ClusterRole" "serai-agent") }}
+{{- end }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: serai-agent, namespace: {{ $namespace }}}
+data:
+  chart.json: {{ quote $chart }}
+  values.json: {{ quote $values }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: serai-agent
+  namespace: {{ $namespace }}
+  labels: {{ $labels }}
+  annotations: {consul.hashicorp.com/service-sync: "false"}
+spec:
+  internalTrafficPolicy: Local
+  selector: {{ $labels }}
+  ports: [{name: https, port: 8501}, {name: xds, port: 8503}]
+---
+# Any agent may answer, so DNS works while one restarts.
+apiVersion: v1
+kind: Service
+metadata:
+  name: serai-dns
+  namespace: {{ $namespace }}
+  labels: {{ $labels }}
+  annotations: {consul.hashicorp.com/service-sync: "false"}
+spec:
+  selector: {{ $labels }}
+  ports:
+    - {name: udp, protocol: UDP, port: 53, targetPort: 8600}
+    - {name: tcp, protocol: TCP, port: 53, targetPort: 8600}
+---
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: serai-agent, namespace: {{ $namespace }}, labels: {{ $labels }}}
+spec:
+  # Two agents can't share a data directory.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 1, maxSurge: 0}}
+  selector: {matchLabels: {{ $labels }}}
+  template:
+    metadata:
+      labels: {{ $labels }}
+      annotations:
+        checksum/configuration: {{ print $chart $values .Values.externalServers.ca | sha256sum | quote }}
+        kubectl.kubernetes.io/default-container: serai
+    spec:
+      serviceAccountName: serai-agent
+      tolerations: [{operator: Exists}]
+      {{- include "serai.pod" . | nindent 6 }}
+      initContainers:
+        # Each cluster has its own folder, so an installation with new keys does not meet old certificates.
+        - name: prepare
+          image: {{ include "serai.image" . | quote }}
+          imagePullPolicy: {{ .Values.imagePullPolicy }}
+          command: [serai, kubernetes, prepare-node, -folder=/host/$(CLUSTER_ID)]
+          workingDir: /
+          env: [{name: CLUSTER_ID, valueFrom: {configMapKeyRef: {name: serai-ca, key: cluster-id}}}]
+          securityContext:
+            runAsNonRoot: false
+            runAsUser: 0
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL], add: [CHOWN]}
+          resources: {{ toJson .Values.agents.resources }}
+          volumeMounts: [{name: data, mountPath: /host}]
+      containers:
+        - name: serai
+          {{- include "serai.container" . | nindent 10 }}
+          {{- include "serai.serving" . | nindent 10 }}
+          command: [serai, agent]
+          args:
+            - -config-file=/serai/dns/acl.json
+            - -config-dir=/serai/configuration
+            - -data-dir=/var/lib/serai/$(CLUSTER_ID)
+            # A service account's token proves only the node's own name. With a join token, several Kubernetes may have that name.
+            - -node=$(NODE_NAME){{ if $joinToken }}-{{ .Values.clusterName }}{{ end }}
+            - -bind=$(POD_IP)
+            {{- if .Values.mesh.enabled }}
+            - -hcl=kubernetes { node_name = "$(NODE_NAME)" }
+            {{- end }}
+          env:
+            - {name: CLUSTER_ID, valueFrom: {configMapKeyRef: {name: serai-ca, key: cluster-id}}}
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+          ports: [{name: https, containerPort: 8501}, {name: xds, containerPort: 8503}]
+          resources: {{ toJson .Values.agents.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/serai}
+            - {name: tmp, mountPath: /tmp}
+            - {name: configuration, mountPath: /serai/configuration}
+            - {name: dns, mountPath: /serai/dns}
+            - {name: join, mountPath: /serai/join}
+      volumes:
+        - {name: data, hostPath: {path: {{ quote .Values.agents.hostPath }}, type: DirectoryOrCreate}}
+        - {name: tmp, emptyDir: {}}
+        - {name: configuration, configMap: {name: serai-agent}}
+        - {name: dns, secret: {secretName: serai-dns, defaultMode: 0440}}
+        - name: join
+          projected:
+            defaultMode: 0440
+            sources:
+              {{- if $joinToken }}
+              - secret: {name: {{ quote $joinToken }}, items: [{key: token, path: token}]}
+              {{- else }}
+              - serviceAccountToken: {audience: serai-nodes, expirationSeconds: 600, path: token}
+              - configMap: {name: serai-ca}
+              {{- end }}

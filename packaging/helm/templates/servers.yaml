@@ -1,0 +1,116 @@
+{{- if not .Values.externalServers.addresses }}
+{{- $namespace := quote .Release.Namespace }}
+{{- $labels := include "serai.labels" "server" }}
+{{- $chart := include "serai.serverConfiguration" . | fromYaml | toJson }}
+{{- $values := .Values.servers.config | default dict | toJson }}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: serai-server, namespace: {{ $namespace }}}
+automountServiceAccountToken: false
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: serai-server, namespace: {{ $namespace }}}
+data:
+  chart.json: {{ quote $chart }}
+  # The checksum leaves this out, so that scaling restarts no server.
+  size.json: '{"bootstrap_expect": {{ .Values.servers.replicas }}}'
+  values.json: {{ quote $values }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: serai-server
+  namespace: {{ $namespace }}
+  labels: {{ $labels }}
+  annotations: {consul.hashicorp.com/service-sync: "false"}
+spec:
+  clusterIP: None
+  # Servers must find each other before they can be ready.
+  publishNotReadyAddresses: true
+  selector: {{ $labels }}
+  ports: [{name: rpc, port: 8300}]
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: serai-api
+  namespace: {{ $namespace }}
+  labels: {{ $labels }}
+  annotations: {consul.hashicorp.com/service-sync: "false"}
+spec:
+  selector: {{ $labels }}
+  ports: [{name: https, port: 8501}]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: serai-server, namespace: {{ $namespace }}}
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {{ $labels }}}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: serai-server, namespace: {{ $namespace }}, labels: {{ $labels }}}
+spec:
+  serviceName: serai-server
+  replicas: {{ .Values.servers.replicas }}
+  # No server is ready without a quorum. Updates still take one pod at a time.
+  podManagementPolicy: Parallel
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
+  selector: {matchLabels: {{ $labels }}}
+  template:
+    metadata:
+      labels: {{ $labels }}
+      annotations: {checksum/configuration: {{ print $chart $values | sha256sum | quote }}}
+    spec:
+      serviceAccountName: serai-server
+      terminationGracePeriodSeconds: 60
+      {{- include "serai.pod" . | nindent 6 }}
+      {{- include "serai.spread" "server" | nindent 6 }}
+      containers:
+        - name: serai
+          {{- include "serai.container" . | nindent 10 }}
+          {{- include "serai.serving" . | nindent 10 }}
+          command: [serai, agent]
+          args:
+            - -config-file=/serai/admin/acl.json
+            - -config-dir=/serai/configuration
+            - -node=$(POD_NAME)
+            - -bind=$(POD_IP)
+            {{- if ne .Values.issuer.ca "system" }}
+            - |
+              -hcl=auto_config { authorization { static { jwks_ca_cert = <<PEM
+              $(ISSUER_CA)
+              PEM
+              } } }
+            {{- end }}
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: CONSUL_HTTP_TOKEN_FILE, value: /serai/admin/token}
+            {{- include "serai.issuerCA" . | nindent 12 }}
+          ports: [{name: rpc, containerPort: 8300}, {name: https, containerPort: 8501}]
+          resources: {{ toJson .Values.servers.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/serai}
+            - {name: tmp, mountPath: /tmp}
+            - {name: configuration, mountPath: /serai/configuration}
+            - {name: admin, mountPath: /serai/admin}
+            - {name: join, mountPath: /serai/join}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        - {name: configuration, configMap: {name: serai-server}}
+        - {name: admin, secret: {secretName: serai-admin, defaultMode: 0440}}
+        - {name: join, secret: {secretName: serai-keys, defaultMode: 0440}}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: {{ .Values.servers.storage }}}}
+        {{- with .Values.servers.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+{{- end }}

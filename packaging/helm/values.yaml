@@ -1,0 +1,66 @@
+# Serai's image. Empty: serai:VERSION for a release's chart, and serai:dev in a checkout.
+image: ""
+# Serai runs in this image too, and needs glibc 2.28 and libgcc_s there. So avoid the distroless one.
+envoyImage: docker.io/envoyproxy/envoy:v1.37.1
+imagePullPolicy: IfNotPresent
+# Names of Secrets, for the chart's own pods.
+imagePullSecrets: []
+
+# Each Kubernetes that shares the servers needs a name of its own.
+clusterName: kubernetes
+datacenter: dc1
+
+# The service names that each namespace may take, such as {shop: [web, "team-*"]}.
+# "*" grants all names, also those of services on machines.
+names: {}
+# How long the token of a sidecar or the controller lives: 1m to 24h. They renew it.
+tokenLifetime: 1h
+
+servers:
+  replicas: 3
+  # Kubernetes refuses a change of these two after the installation.
+  storage: 10Gi
+  storageClass: ""
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  # More keys of Serai's configuration, such as {log_level: debug}. They go into a ConfigMap.
+  config: {}
+
+agents:
+  # Each node keeps its agent's identity and registrations below this folder.
+  hostPath: /var/lib/serai-kubernetes
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+  config: {}
+
+# With addresses, the chart starts no servers.
+externalServers:
+  # Items of retry_join.
+  addresses: []
+  # The text of ca.pem from a server's data directory.
+  ca: ""
+  # A Secret with an agent's join token under `token`. Empty: agents join with their service account.
+  joinTokenSecret: ""
+  # A Secret with an ACL token under `token`. It needs acl:write.
+  aclTokenSecret: ""
+
+# Where the servers get the public keys of service account tokens.
+issuer:
+  # Empty: the API server, by its name inside Kubernetes. External servers need a URL.
+  jwksURL: ""
+  # The CA of that URL, in PEM. Empty: the API server's CA. `system`: the public CAs.
+  ca: ""
+
+sync:
+  enabled: true
+  # True syncs all Services that don't opt out. False syncs only those with the annotation service-sync.
+  default: false
+  # The synced services leave the catalog when no controller has run for this long.
+  nodeTTL: 5m
+
+mesh:
+  enabled: true
+  # The default for pods. Transparent mode adds an init container with NET_ADMIN.
+  transparent: true
+  # The lifetime of the webhook's certificate. The controller renews it.
+  certificateLifetime: 24h
