@@ -3,7 +3,7 @@ image: ""
 # Serai runs in this image too, and needs glibc 2.28 and libgcc_s there. So avoid the distroless one.
 envoyImage: docker.io/envoyproxy/envoy:v1.37.1
 imagePullPolicy: IfNotPresent
-# Names of Secrets, for the chart's own pods.
+# Names of Secrets, also for meshed pods. Create them in each namespace.
 imagePullSecrets: []
 
 # Each Kubernetes that shares the servers needs a name of its own.
@@ -15,6 +15,8 @@ datacenter: dc1
 names: {}
 # How long the token of a sidecar or the controller lives: 1m to 24h. They renew it.
 tokenLifetime: 1h
+# For repairs: the upgrade to this revision of the release needs no ready servers, and pulls no image first.
+repairRevision: 0
 
 servers:
   replicas: 3
@@ -29,6 +31,10 @@ servers:
 agents:
   # Each node keeps its agent's identity and registrations below this folder.
   hostPath: /var/lib/serai-kubernetes
+  # How many agents restart at once: a number, or a share such as 10%.
+  maxUnavailable: 1
+  # Empty: the chart's own class, just below those of Kubernetes.
+  priorityClassName: ""
   resources:
     requests: {cpu: 50m, memory: 64Mi}
   config: {}

@@ -52,10 +52,14 @@ extension KubeClient {
             } catch {
                 if Task.isCancelled { return }
                 // Not only 410 needs a new list. After a restore of etcd, a watch would wait silently for our version.
-                let wasWatching: Bool = version != nil
-                version = nil
-                if wasWatching { await receive(.lost) }
-                if wasWatching, (error as? KubeError)?.status == 410 {
+                // But a list would add to the load of a server that says 429.
+                let status: Int? = (error as? KubeError)?.status
+                let isLost: Bool = version != nil && status != 429
+                if isLost {
+                    version = nil
+                    await receive(.lost)
+                }
+                if isLost, status == 410 {
                     try? await Task.sleep(until: began + .milliseconds(500))
                 } else {
                     await outage.pause(after: error)

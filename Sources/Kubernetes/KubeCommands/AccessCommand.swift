@@ -35,6 +35,9 @@ struct AccessCommand: AsyncParsableCommand {
     @Option(name: .customLong("token-lifetime"), help: .init("How long a login lasts.", valueName: "duration"))
     var lifetime: String = "1h"
 
+    @Option(name: .customLong("early"), help: .init("Whether a later run covers an outage.", valueName: "bool"))
+    var isEarly: Bool = false
+
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
     func run() async throws {
@@ -53,6 +56,7 @@ struct AccessCommand: AsyncParsableCommand {
         let access = ChartAccess(
             plan, logins: ChartAccess.Logins(jwksURL: self.jwksURL, jwksCA: self.jwksCA, lifetime: lifetime),
             kube: try KubeClient(), serai: try self.api.client(), logger: logger)
+        if self.isEarly { return try await access.applyIfPossible() }
         try await access.apply(ownsServers: self.ownsServers)
     }
 }

@@ -43,6 +43,8 @@ struct ControllerCommand: AsyncParsableCommand {
     var envoyImage: String = ""
     @Option(name: .customLong("image-pull-policy"), help: .init("For both images.", valueName: "policy"))
     var pullPolicy: String = "IfNotPresent"
+    @Option(name: .customLong("image-pull-secret"), help: .init("For meshed pods. Repeatable.", valueName: "name"))
+    var pullSecrets: [String] = []
     @Option(name: .customLong("certificate-lifetime"), help: .init("For the webhook.", valueName: "duration"))
     var lifetime: String = "24h"
     @Option(name: .customLong("port"), help: .init("The webhook's port.", valueName: "port"))
@@ -55,7 +57,8 @@ struct ControllerCommand: AsyncParsableCommand {
         let kube = try KubeClient()
         let pod: String = ProcessInfo.processInfo.environment["HOSTNAME"] ?? UUID().uuidString
         let login = AccountLogin(
-            agent: self.agent, caFile: self.caFile, method: self.clusterName, tokenFile: self.tokenFile,
+            agent: self.agent, caFile: self.caFile,
+            method: AccessPlan.syncMethod(of: self.clusterName), tokenFile: self.tokenFile,
             meta: ["pod": "\(self.namespace)/\(pod)"])
         let settings = CatalogSync.Settings(
             clusterName: self.clusterName, namespace: self.namespace, identity: pod, grants: grants,
@@ -85,7 +88,8 @@ struct ControllerCommand: AsyncParsableCommand {
             certificateLifetime: try Self.duration(self.lifetime, "certificate-lifetime", "1m", "8760h"),
             injection: InjectionSettings(
                 image: self.image, envoyImage: self.envoyImage, pullPolicy: self.pullPolicy, agent: self.agent,
-                authMethod: self.clusterName, grants: grants, isTransparent: self.mesh == .transparent))
+                authMethod: self.clusterName, grants: grants, isTransparent: self.mesh == .transparent,
+                pullSecrets: self.pullSecrets))
     }
 
     private static func duration(_ text: String, _ flag: String, _ least: String, _ most: String) throws -> Nanoseconds

@@ -5,7 +5,7 @@ public struct KubernetesCommand: AsyncParsableCommand {
         commandName: "kubernetes", abstract: "Runs the parts of the Helm chart in their pods",
         subcommands: [
             AccessCommand.self, ControllerCommand.self, KeysCommand.self, PrepareNodeCommand.self,
-            PreparePodCommand.self, SidecarCommand.self,
+            PreparePodCommand.self, PullCommand.self, SidecarCommand.self,
         ])
 
     public init() {}

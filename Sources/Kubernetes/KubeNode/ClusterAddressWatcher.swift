@@ -8,7 +8,8 @@ import NIOPosix
 /// Follows the cluster IPs that lead into the mesh. A file keeps them for the next start, so that proxies don't lose them
 /// until the API server has answered.
 public actor ClusterAddressWatcher {
-    private let grants: NameGrants
+    private var grants: NameGrants?
+    private var isListed: Bool = false
     private let kube: KubeClient
     private let path: String
     private let logger: Logger
@@ -21,10 +22,9 @@ public actor ClusterAddressWatcher {
 
     /// - Parameter publish: gets all addresses after a change.
     public init(
-        grants: NameGrants, kube: KubeClient, dataDirectory: String, logger: Logger,
+        kube: KubeClient, dataDirectory: String, logger: Logger,
         publish: @escaping @Sendable ([ClusterAddress]) async -> Void
     ) {
-        self.grants = grants
         self.kube = kube
         self.path = dataDirectory + "/cluster-ips.json"
         self.logger = logger
@@ -49,6 +49,12 @@ public actor ClusterAddressWatcher {
         }
     }
 
+    /// The saved addresses stay until this is called and the API server has answered.
+    public func use(_ grants: NameGrants) {
+        self.grants = grants
+        self.changes.continuation.yield()
+    }
+
     /// Runs until it is cancelled.
     public nonisolated func run() async {
         await withDiscardingTaskGroup { group in
@@ -62,7 +68,7 @@ public actor ClusterAddressWatcher {
     private func receive(_ change: KubeChange<KubeService>) {
         switch change {
         case .listed(let services):
-            self.addresses = [:]
+            (self.addresses, self.isListed) = ([:], true)
             for service in services { self.note(service) }
         case .changed(let service): self.note(service)
         case .deleted(let service): self.addresses[service.meta.key] = nil
@@ -72,7 +78,7 @@ public actor ClusterAddressWatcher {
     }
 
     private func note(_ service: KubeService) {
-        let found: [ClusterAddress] = ClusterAddress.all(of: service, self.grants)
+        let found: [ClusterAddress] = ClusterAddress.all(of: service)
         self.addresses[service.meta.key] = found.isEmpty ? nil : found
     }
 
@@ -80,7 +86,9 @@ public actor ClusterAddressWatcher {
         var outage = Outage("saving the cluster IPs", logger: self.logger)
         var saved: [ClusterAddress]?
         for await _ in self.changes.stream {
+            guard self.isListed, let grants = self.grants else { continue }
             let all: [ClusterAddress] = self.addresses.sorted { $0.key < $1.key }.flatMap { $0.value }
+                .filter { $0.isAllowed(by: grants) }
             if all != self.published {
                 self.published = all
                 await self.publish(all)

@@ -14,6 +14,7 @@ public actor PodWatcher {
     private let kube: KubeClient
     private let agent: any LocalAgentAPI
     private let logger: Logger
+    private let hasEnded: @Sendable (_ token: String) async -> Bool
     private var core: NodePods = .init()
     private var reading: Outage
     private var writing: Outage
@@ -22,13 +23,22 @@ public actor PodWatcher {
         AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
     /// - Parameter nodeName: the node's name in Kubernetes.
-    public init(nodeName: String, kube: KubeClient, agent: any LocalAgentAPI, logger: Logger) {
+    public init(
+        nodeName: String, kube: KubeClient, agent: any LocalAgentAPI, logger: Logger,
+        hasEnded: @escaping @Sendable (_ token: String) async -> Bool
+    ) {
+        self.hasEnded = hasEnded
         self.nodeName = nodeName
         self.kube = kube
         self.agent = agent
         self.logger = logger
         self.reading = Outage("reading a pod", logger: logger)
         self.writing = Outage("updating the instance of a pod", logger: logger)
+    }
+
+    public func use(_ grants: NameGrants) {
+        self.core.grants = grants
+        self.events.continuation.yield()
     }
 
     /// Runs until it is cancelled.
@@ -71,7 +81,7 @@ public actor PodWatcher {
     private func decide() async -> [NodePods.Action] {
         let state: LocalState = await self.agent.state()
         let services: [NodePods.Service] = state.services.map {
-            NodePods.Service(id: $0.id, name: $0.name, meta: $0.meta)
+            NodePods.Service(id: $0.id, name: $0.name, meta: $0.meta, hasPort: $0.port > 0)
         }
         let checks: [NodePods.Check] = state.checks.map {
             NodePods.Check(
@@ -109,6 +119,15 @@ public actor PodWatcher {
             try await self.agent.request(.removeService(id), by: nil)
             self.logger.warning(
                 "deregistered a service whose id belongs to another service's pod", metadata: ["service": "\(id)"])
+        case .verify(let id):
+            let token: String? = await self.agent.registrations().first { $0.id == id }?.token
+            guard let token, await self.hasEnded(token) else {
+                // The core asks again as soon as this action has finished.
+                try? await Task.sleep(for: .seconds(5))
+                return
+            }
+            try await self.agent.request(.removeService(id), by: nil)
+            self.logger.warning("deregistered a pod whose name is not granted", metadata: ["service": "\(id)"])
         case .evictCheck(let id):
             try await self.agent.request(.removeCheck(id), by: nil)
             self.logger.warning(

@@ -35,6 +35,7 @@ public final class WebServer: Sendable {
 
     public struct Limits: Sendable {
         /// A larger body gets 413. All bodies together may have eight times this size; the next one gets 503.
+        /// A body of a 32nd of it always has room, so large ones can't keep the usual ones out.
         public var bodyBytes: Int = 64 << 10
         /// One more takes the place of the oldest connection that has no complete request.
         public var connections: Int = 256
@@ -154,8 +155,8 @@ final class Clients: Sendable {
     func reserve(_ bytes: Int, for channel: any Channel) -> Bool {
         self.open.withLock { open in
             let total: Int = open.reduce(bytes) { $0 + $1.bytes }
-            guard total <= 8 * self.limits.bodyBytes,
-                let index: Int = open.firstIndex(where: { $0.channel === channel })
+            guard let index: Int = open.firstIndex(where: { $0.channel === channel }),
+                total <= 8 * self.limits.bodyBytes || open[index].bytes + bytes <= self.limits.bodyBytes / 32
             else { return false }
             open[index].bytes += bytes
             return true

@@ -54,7 +54,7 @@ struct NodeAssembly: Sendable {
             relay: succession.relay, datacenters: server?.links, accounts: node.accounts, logger: node.logger)
         await proxies.xds.executeQueries { await http.respond(to: $0) }
         let names: DNSListeners = try DNSListeners(node, local: local, access: access, audit: audit)
-        let kubernetes: KubernetesPart? = try KubernetesPart(node, agent: local, xds: proxies.xds)
+        let kubernetes: KubernetesPart? = try KubernetesPart(node, agent: local, xds: proxies.xds, callers: callers)
         let parts: [(any NodePart)?] = [
             audit.map(AuditPart.init),
             control,

@@ -2,8 +2,8 @@ extension AgentConfiguration {
     public struct Kubernetes: Sendable, Equatable {
         /// Empty on a node outside of Kubernetes.
         public var nodeName: String = ""
-        /// JSON, or empty. The agent parses it at its start.
-        public var names: String = ""
+        /// Empty for none.
+        public var namesFile: String = ""
         public init() {}
     }
 }
@@ -14,7 +14,7 @@ extension ConfigurationKeys {
             "kubernetes.node_name", .text(\.kubernetes.nodeName),
             "the node of [Kubernetes](kubernetes.md) whose pods this agent follows; only in Serai"),
         .used(
-            "kubernetes.names", .text(\.kubernetes.names),
-            "JSON with the service names that each namespace may use; their cluster IPs lead into the mesh"),
+            "kubernetes.names_file", .text(\.kubernetes.namesFile),
+            "a JSON file with the service names that each namespace may use; it is read every 2 s"),
     ]
 }

@@ -143,8 +143,8 @@ extension AgentConfiguration {
         if self.server, self.advertisedReconnectTimeout > .zero {
             remarks.append("advertise_reconnect_timeout has no effect on a server")
         }
-        if self.kubernetes.nodeName.isEmpty, !self.kubernetes.names.isEmpty {
-            remarks.append("kubernetes.names has no effect without kubernetes.node_name")
+        if self.kubernetes.nodeName.isEmpty, !self.kubernetes.namesFile.isEmpty {
+            remarks.append("kubernetes.names_file has no effect without kubernetes.node_name")
         }
         if !self.server, self.http.rates.mode != .disabled {
             remarks.append(

@@ -76,3 +76,8 @@ def test_a_machine_reaches_a_service_at_its_node_port(vm):
 def test_a_wrong_annotation_of_a_service_is_named_in_an_event(vm):
     app = App("files", meshed=False).expose(service_sync="true", service_port="nowhere")
     eventually(lambda: kube.events("apps", app.name), lambda text: "service-port" in text, seconds=15)
+
+
+def test_a_service_with_another_name_than_its_meshed_pods_gets_an_event(vm):
+    app = App("api").start().expose(service_name="apps-other")
+    eventually(lambda: kube.events("apps", app.name), lambda text: f"service-name to {app.name}" in text, seconds=30)

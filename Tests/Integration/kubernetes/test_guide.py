@@ -65,6 +65,7 @@ def test_the_guide_from_install_to_uninstall():
     token = ask_servers("/v1/acl/login", "POST", login).json()["SecretID"]
     releases.write_values(names.code)
     shell(PAGE.block("--reset-then-reuse-values").code)
+    assert kube.kubectl("-n", "serai", "get", "daemonset/serai-agent", "-o=jsonpath={.metadata.generation}") == "1"
     assert ask_servers("/v1/acl/token/self", headers={"X-Consul-Token": token}).status == 403
     assert ask_servers("/v1/acl/login", "POST", login).status == 403
 

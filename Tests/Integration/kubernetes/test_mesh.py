@@ -93,6 +93,31 @@ def test_a_job_calls_at_once_and_ends(vm):
     eventually(lambda: job.name not in vm.ask("/v1/catalog/services").text, seconds=10)
 
 
+def test_a_pod_without_a_port_makes_calls_and_gets_none(vm):
+    api = App("api").start()
+    job = App("job", probe="tcp", connect_service_upstreams=f"{api.name}:9191")
+    del job.container["ports"]
+    vm.allow(job.name, api.name)
+    job.start().pod().reaches(UPSTREAM, "api")
+    stays(lambda: not vm.call(f"/v1/health/connect/{job.name}?passing") and not vm.in_dns(job.name), seconds=3)
+
+
+def test_a_name_is_granted_and_taken_away_without_a_restart_of_agents(vm):
+    def agents():
+        return {pod["metadata"]["uid"] for pod in kube.living("serai", releases.COMPONENT + "agent")}
+
+    before, api = agents(), App("api", "late")
+    try:
+        releases.install("--set 'names.late={late-*}'")
+        eventually(lambda: all(api.dry_run().status == 201 for _ in range(5)), seconds=30)
+        api.start().pod()
+        vm.finds(api.name, 1)
+    finally:
+        releases.install()
+    eventually(lambda: api.name not in vm.call("/v1/catalog/services"), seconds=150, pause=1)
+    assert agents() == before
+
+
 def test_the_webhook_refuses_a_name_that_is_not_granted(vm):
     answer = App("web", connect_service="db").dry_run()
     assert answer.status >= 400 and "connect-service" in answer.text

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import re
 import ssl
 import time
 
@@ -9,7 +10,7 @@ import kube
 import pytest
 import releases
 from apps import App, Pod
-from harness import Load, eventually, stays
+from harness import Failed, Load, eventually, run, stays
 from releases import COMPONENT
 
 
@@ -67,10 +68,54 @@ def test_a_rollout_of_the_agents(vm):
         stays(lambda: vm.in_dns(api.name) == 2, seconds=5)
 
 
+def test_the_sync_goes_on_without_the_agent_of_its_writer(vm):
+    synced(vm)
+    holder = kube.call(kube.path("leases", "serai", "serai-sync"))["spec"]["holderIdentity"]
+    nodes = {pod.name: pod.node for pod in map(Pod, kube.living("serai", COMPONENT + "controller"))}
+    assert len(set(nodes.values())) == 2
+    with releases.agent_away(nodes[holder]):
+        synced(vm)
+
+
+def upgrade(*flags):
+    return run("helm", "upgrade", "serai", releases.CHART, "-n", "serai", "--reuse-values", *flags)
+
+
+def test_a_wrong_image_stops_an_upgrade(vm):
+    before = uids("agent")
+    try:
+        with pytest.raises(Failed, match="pre-upgrade"):
+            upgrade("--set=image=localhost/missing:1,imagePullPolicy=Never", "--timeout=4s")
+        assert "serai-pull" not in kube.kubectl("-n", "serai", "get", "daemonsets")
+    finally:
+        kube.kubectl("-n", "serai", "delete", "job,daemonset", "serai-pull", "--ignore-not-found")
+        eventually(lambda: "serai-pull" not in kube.kubectl("-n", "serai", "get", "pods"), seconds=30, pause=0.5)
+    assert uids("agent") == before
+
+
+def test_only_a_repair_restarts_servers_while_one_is_down(vm):
+    change = ("--dry-run=server", "--set=servers.config.log_level=trace")
+    try:
+        kube.kubectl("cordon", "node-1", "node-2")
+        kube.kubectl("-n", "serai", "delete", "pod/serai-server-0", "--now")
+        kube.kubectl("-n", "serai", "wait", "statefulset/serai-server", "--for=jsonpath={.status.readyReplicas}=2")
+        upgrade("--dry-run=server")
+        with pytest.raises(Failed, match="2 of 3 servers") as refusal:
+            upgrade(*change)
+        upgrade(*change, "--set", re.findall(r"repairRevision=\d+", str(refusal.value))[0])
+    finally:
+        kube.kubectl("uncordon", "node-1", "node-2")
+
+
 def test_an_upgrade_of_the_servers_and_a_drain(vm):
     what, before = "an upgrade of the servers and a drain", uids("server")
+    # The same image under a new name is pulled first, and restarts the agents too.
+    image = kube.unique("localhost/serai:next")
+    for node in (1, 2):
+        run(kube.HERE / "bed", "node", node, "ctr", "-n", "k8s.io", "images", "tag", releases.images()["image"], image)
     with calls(vm, what), writes(vm, what):
-        releases.install(f"--set servers.config.node_meta.round={kube.unique('round')}")
+        releases.install(f"--set image={image}")
+        assert "serai-pull" not in kube.kubectl("-n", "serai", "get", "daemonsets,jobs")
         assert not before & uids("server")
         nodes = [pod["spec"]["nodeName"] for pod in kube.living("serai", COMPONENT + "server")]
         # It has two servers, so only the disruption budget keeps the quorum.

@@ -41,9 +41,12 @@ class Controller:
         (self.folder / "login").write_text(kube.account_token(name, self.account, "serai"))
         key = run("openssl", "rsa", "-in", kube.STATE / "accounts.key", "-pubout").stdout
         config = {"JWTValidationPubKeys": [key], "BoundAudiences": ["serai"]}
-        server.call("/v1/acl/auth-method", "PUT", {"Name": name, "Type": "jwt", "MaxTokenTTL": "1h", "Config": config})
+        method = f"{name}_sync"
+        server.call(
+            "/v1/acl/auth-method", "PUT", {"Name": method, "Type": "jwt", "MaxTokenTTL": "1h", "Config": config}
+        )
         server.call("/v1/acl/policy", "PUT", {"Name": name, "Rules": RULES.replace("NAME", name)})
-        server.call("/v1/acl/binding-rule", "PUT", {"AuthMethod": name, "BindType": "policy", "BindName": name})
+        server.call("/v1/acl/binding-rule", "PUT", {"AuthMethod": method, "BindType": "policy", "BindName": name})
 
     def start(self, replica="one"):
         flags = {

@@ -1,4 +1,4 @@
-# takes: 50 s
+# takes: 110 s
 """What a scheduler needs of nodes that it restarts and replaces: their readiness, and an early end in the catalog."""
 
 from harness import PRODUCTION, Cluster, Setting, eventually
@@ -15,7 +15,7 @@ def wait_for(node, wanted):
     eventually(lambda: readiness(node), lambda found: found == wanted)
 
 
-def test_a_server_is_ready_with_the_state_and_a_leader_and_an_agent_without_both(folder):
+def test_a_server_is_ready_with_the_state_and_a_leader_and_an_agent_waits_a_minute_for_one(folder):
     with Cluster(folder, PRODUCTION) as cluster:
         for node in cluster.nodes:
             wait_for(node, READY)
@@ -34,7 +34,8 @@ def test_a_server_is_ready_with_the_state_and_a_leader_and_an_agent_without_both
         assert readiness(agent) == READY
         agent.kill()
         agent.start(wait=False)
-        wait_for(agent, READY)
+        wait_for(agent, (503, b"this agent has not reached a server yet"))
+        eventually(lambda: readiness(agent) == READY, seconds=75)
 
         for server in cluster.servers:
             server.start(wait=False)

@@ -23,6 +23,7 @@ import Units
             let grants = NameGrants(patterns)
             let syncs: Bool = round % 2 == 0
             let plan = AccessPlan(clusterName: "one", namespace: "serai", grants: grants, syncs: syncs)
+            for rule in plan.rules { #expect(rule.method == (rule.bindType == "policy" ? "one_sync" : "one")) }
             let filters: [(type: String, filter: RowFilter<ProvenIdentity>)] = try plan.rules.map { rule in
                 (type: rule.bindType, filter: try AuthMethodSettings.Kind.jwt.filter(rule.selector))
             }

@@ -6,7 +6,8 @@ import Units
 
 @Suite struct InjectionTests {
     private static let sample: String = #"""
-        {"serviceAccountName": "web", "future": 1, "initContainers": [{"name": "migrate"}], "containers": [{"name": "app",
+        {"serviceAccountName": "web", "future": 1, "imagePullSecrets": [{"name": "own"}],
+         "initContainers": [{"name": "migrate"}], "containers": [{"name": "app",
          "ports": [{"containerPort": 53, "protocol": "UDP"}, {"name": "http", "containerPort": 8080},
                    {"name": "db", "containerPort": 5432}],
          "env": [{"name": "URL", "value": "$(MY_DB_CONNECT_SERVICE_PORT)"}],
@@ -26,7 +27,7 @@ import Units
     private func settings(image: String = "serai") -> InjectionSettings {
         InjectionSettings(
             image: image, envoyImage: "envoy", pullPolicy: "Never", agent: "agent", authMethod: "kubernetes",
-            grants: NameGrants(["shop": ["web"]]), isTransparent: false)
+            grants: NameGrants(["shop": ["web"]]), isTransparent: false, pullSecrets: ["own", "chart"])
     }
 
     private func pod(_ annotations: [String: String], spec: JSONValue? = nil) throws -> JSONValue {
@@ -82,6 +83,8 @@ import Units
             let second: [String: String] = self.annotations(&random)
             let once: JSONValue = try self.admitted(self.pod(first))
             #expect(try self.admitted(once) == once)
+            let secrets: [String] = once["spec"]["imagePullSecrets"].elements.compactMap { $0["name"].text }
+            #expect(secrets == ["own", "chart"])
             #expect(try self.plan(once).meta["k"] == first["service-meta-k"])
             let copy: JSONValue = try self.admitted(self.pod(second, spec: once["spec"]), image: "newer")
             let fresh: JSONValue = try self.admitted(self.pod(second), image: "newer")

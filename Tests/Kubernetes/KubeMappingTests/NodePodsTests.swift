@@ -83,8 +83,12 @@ import Units
             if fails { return }
             switch done.action {
             case .read(let reference): self.core.found(done.answer, for: reference)
-            case .report(let id, let status, _):
-                if let place = self.checks.firstIndex(where: { $0.id == id }) { self.checks[place].status = status }
+            case .report(let id, let status, let output):
+                if let place = self.checks.firstIndex(where: { $0.id == id }) {
+                    self.checks[place].status = status
+                    self.checks[place].output = output
+                }
+            case .verify: break
             case .remove(let id), .evictService(let id):
                 self.services.removeAll { $0.id == id }
                 self.checks.removeAll { $0.serviceID == id }
@@ -143,6 +147,34 @@ import Units
         }
     }
 
+    @Test func aLateGrantStopsNoPodButAWithdrawnOneDoes() {
+        var world: World = .init()
+        world.pods = [Self.pod(1, .ready)]
+        world.register(Self.pod(1, .ready))
+        let steps: [(name: String, restarts: Bool, status: String)] = [
+            ("db", false, "passing"), ("web", false, "passing"), ("db", false, "critical"), ("db", true, "critical"),
+            ("web", false, "passing"),
+        ]
+        for step in steps {
+            if step.restarts { (world.core, world.isWatching, world.running) = (NodePods(), false, []) }
+            world.core.grants = NameGrants(["shop": [step.name]])
+            world.settle()
+            let verifies: Bool = world.decide().contains(.verify(service: "web-u1"))
+            #expect(world.checks.map(\.status) == [step.status])
+            #expect(verifies == (step.name == "db"))
+        }
+    }
+
+    @Test func aRowWithoutAPortOrWithAnotherNameThanItsAccountGetsNoCalls() {
+        var world: World = .init()
+        world.pods = [Self.pod(1, .ready)]
+        for name in ["web", "db"] { world.register(Self.pod(1, .ready), as: name) }
+        world.services[0].hasPort = false
+        world.settle()
+        #expect(world.services.map(\.name) == ["web"])
+        #expect(world.checks.map(\.status) == ["critical"])
+    }
+
     @Test func onlyItsOwnServiceKeepsTheIdsOfAPod() {
         var world: World = .init()
         world.pods = [Self.pod(1, .ready)]
@@ -187,9 +219,13 @@ import Units
         var service: KubeService = .init(try JSONValue.parseWhole(Array(text.utf8)))
         service.meta.namespace = namespace
         service.meta.annotations = ["service-name": "api", "service-port": "http"]
-        let found: [String] = ClusterAddress.all(of: service, NameGrants(["shop": ["api"]])).map {
-            "\($0.address):\($0.port) \($0.service)"
-        }
+        let found: [String] = ClusterAddress.all(of: service).filter { $0.isAllowed(by: NameGrants(["shop": ["api"]])) }
+            .map {
+                "\($0.address):\($0.port) \($0.service)"
+            }
         #expect(found == (namespace == "shop" ? ["10.96.0.7:80 api"] : []))
+        #expect(ClusterAddress.all(of: service).map(\.requiredMeta) == [[:]])
+        service.meta.annotations = [:]
+        #expect(ClusterAddress.all(of: service).map(\.requiredMeta) == [["k8s-namespace": namespace]])
     }
 }

@@ -105,6 +105,28 @@ import Units
         }
     }
 
+    @Test func unknownNodesHoldBackOnlyNodePorts() throws {
+        var world = SyncWorld()
+        let node: String = #"{"status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.1"}]}}"#
+        world.state.set(host: NodePortHost(try JSONValue.parse(node)), named: "n")
+        world.state.lose(.hosts)
+        for (name, type) in [("a", "ClusterIP"), ("b", "NodePort")] {
+            try world.service(name, type: type)
+            try world.slice(name)
+        }
+        world.settle()
+        #expect(world.lines == ["a-shop 10.0.0.0:8080 passing"])
+    }
+
+    @Test(arguments: ["service-port", "service-name", "service-nmae"])
+    func aServiceThatIsNotSyncedGetsEvents(annotation: String) throws {
+        var world = SyncWorld()
+        try world.service("a", ["service-sync": "false", annotation: "81"])
+        world.settle()
+        let events: [String] = world.events()
+        #expect(events.count == 1)
+    }
+
     @Test func aNameStaysWithItsOwner() throws {
         var world = SyncWorld()
         world.takenNames = ["db-shop"]

@@ -72,6 +72,17 @@ struct RedirectionTests {
         #expect(otherPort == [plain, plain, plain, plain])
         let replaced: [String] = try chains(after: "extra later")
         #expect(replaced == ["later", plain, plain, plain])
+        let steps: [(String, String)] = [
+            ("extra api@shop", plain), ("owned api shop critical", plain), ("owned api shop passing", "api"),
+            ("owned api shop critical", "api"), ("remove-node shop", plain), ("owned api shop critical", plain),
+            (#"entry {"Kind":"service-resolver","Name":"api","Failover":{"*":{"Service":"later"}}}"#, "api"),
+            (#"entry {"Kind":"service-resolver","Name":"api","Redirect":{"Service":"later"}}"#, "api"),
+            ("extra", plain), ("extra api@shop", "api"),
+        ]
+        for (event, wanted) in steps {
+            let found: [String] = try chains(after: event, "sync")
+            #expect(found[0] == wanted, "\(event)")
+        }
     }
 
     @Test func theOriginalAddressDecides() throws {

@@ -1,6 +1,7 @@
 import Logging
 import NIOCore
 import NIOPosix
+import TestSupport
 import Testing
 import WebClient
 import WebServer
@@ -34,6 +35,25 @@ import WebServer
         #expect(try await Self.status(server.port, "/", bytes: 11) == 413)
         #expect(try await Self.status(server.port, "/slow?a") == 503)
         for channel in idle { try await channel.closeFuture.get() }
+    }
+
+    @Test func unfinishedLargeBodiesLeaveRoomForSmallOnes() async throws {
+        var limits = WebServer.Limits()
+        limits.bodyBytes = 320
+        limits.readTime = .seconds(60)
+        let server = try await WebServer(host: "127.0.0.1", port: 0, limits: limits, logger: Logger(label: "test")) {
+            (_: WebServer.Request) async -> WebServer.Response in WebServer.Response(status: 200, text: "")
+        }
+        let running = Task { try await server.run() }
+        defer { running.cancel() }
+        let unfinished = "POST / HTTP/1.1\r\nContent-Length: 320\r\n\r\n" + String(repeating: "x", count: 319)
+        for _ in 0..<12 {
+            let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            let channel = try await bootstrap.connect(host: "127.0.0.1", port: server.port).get()
+            try await channel.writeAndFlush(ByteBuffer(string: unfinished))
+        }
+        try await eventually("the budget is used up") { try await Self.status(server.port, "/", bytes: 11) == 503 }
+        #expect(try await Self.status(server.port, "/", bytes: 10) == 200)
     }
 
     @Test func aStoppingServerAnswersItsOpenRequests() async throws {

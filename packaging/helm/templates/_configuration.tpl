@@ -45,7 +45,6 @@ join_token_file: /serai/join/token
 auto_config: {enabled: true, intro_token_file: /serai/join/token}
 tls: {internal_rpc: {ca_file: /serai/join/ca.pem}}
 {{- end }}
-{{- if .Values.mesh.enabled }}
-kubernetes: {names: {{ include "serai.names" . | quote }}}
-{{- end }}
+# Meshed pods outlast mesh.enabled, so the agent always watches for their end.
+kubernetes: {names_file: /serai/configuration/names}
 {{- end }}

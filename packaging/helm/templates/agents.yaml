@@ -6,8 +6,6 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: serai-agent, namespace: {{ $namespace }}}
-automountServiceAccountToken: {{ .Values.mesh.enabled }}
-{{- if .Values.mesh.enabled }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -17,6 +15,13 @@ rules:
   - {apiGroups: [""], resources: [services], verbs: [list, watch]}
 ---
 {{ include "serai.binding" (list . "ClusterRole" "serai-agent") }}
+{{- if not .Values.agents.priorityClassName }}
+---
+# Some providers keep system-node-critical for kube-system.
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata: {name: serai-agent}
+value: 1000000000
 {{- end }}
 ---
 apiVersion: v1
@@ -25,6 +30,8 @@ metadata: {name: serai-agent, namespace: {{ $namespace }}}
 data:
   chart.json: {{ quote $chart }}
   values.json: {{ quote $values }}
+  # The agent rereads this file. It has no extension, so -config-dir skips it.
+  names: {{ include "serai.names" . | quote }}
 ---
 apiVersion: v1
 kind: Service
@@ -57,7 +64,7 @@ kind: DaemonSet
 metadata: {name: serai-agent, namespace: {{ $namespace }}, labels: {{ $labels }}}
 spec:
   # Two agents can't share a data directory.
-  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 1, maxSurge: 0}}
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: {{ toJson .Values.agents.maxUnavailable }}, maxSurge: 0}}
   selector: {matchLabels: {{ $labels }}}
   template:
     metadata:
@@ -67,6 +74,7 @@ spec:
         kubectl.kubernetes.io/default-container: serai
     spec:
       serviceAccountName: serai-agent
+      priorityClassName: {{ .Values.agents.priorityClassName | default "serai-agent" | quote }}
       tolerations: [{operator: Exists}]
       {{- include "serai.pod" . | nindent 6 }}
       initContainers:
@@ -97,9 +105,7 @@ spec:
             # A service account's token proves only the node's own name. With a join token, several Kubernetes may have that name.
             - -node=$(NODE_NAME){{ if $joinToken }}-{{ .Values.clusterName }}{{ end }}
             - -bind=$(POD_IP)
-            {{- if .Values.mesh.enabled }}
             - -hcl=kubernetes { node_name = "$(NODE_NAME)" }
-            {{- end }}
           env:
             - {name: CLUSTER_ID, valueFrom: {configMapKeyRef: {name: serai-ca, key: cluster-id}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}

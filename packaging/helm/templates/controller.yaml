@@ -79,6 +79,9 @@ spec:
             - -image={{ include "serai.image" . }}
             - -envoy-image={{ .Values.envoyImage }}
             - -image-pull-policy={{ .Values.imagePullPolicy }}
+            {{- range .Values.imagePullSecrets }}
+            - -image-pull-secret={{ . }}
+            {{- end }}
             - -certificate-lifetime={{ $mesh.certificateLifetime }}
             - -port=8443
           env: [{name: HOSTNAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]

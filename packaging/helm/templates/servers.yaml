@@ -3,6 +3,15 @@
 {{- $labels := include "serai.labels" "server" }}
 {{- $chart := include "serai.serverConfiguration" . | fromYaml | toJson }}
 {{- $values := .Values.servers.config | default dict | toJson }}
+{{- /* $pod covers all that restarts the servers. Kubernetes would stop a ready one while another is down. */}}
+{{- $pod := list $chart $values .Chart.Version (include "serai.pod" .) (include "serai.container" .) .Values.issuer.ca .Values.servers.resources | toJson | sha256sum }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "serai-server" }}
+  {{- $ready := dig "status" "readyReplicas" 0 . | int }}
+  {{- $restarts := ne $pod (dig "metadata" "annotations" "checksum/pod" "" .) }}
+  {{- if and $restarts (lt $ready (int .spec.replicas)) (ne (int $.Values.repairRevision) $.Release.Revision) }}
+    {{- fail (printf "only %d of %d servers are ready, and this upgrade restarts servers, so it could lose the quorum. Wait for them. If this upgrade is the repair, add --set repairRevision=%d" $ready (int .spec.replicas) $.Release.Revision) }}
+  {{- end }}
+{{- end }}
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: serai-server, namespace: {{ $namespace }}}
@@ -51,7 +60,11 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: serai-server, namespace: {{ $namespace }}, labels: {{ $labels }}}
+metadata:
+  name: serai-server
+  namespace: {{ $namespace }}
+  labels: {{ $labels }}
+  annotations: {checksum/pod: {{ quote $pod }}}
 spec:
   serviceName: serai-server
   replicas: {{ .Values.servers.replicas }}

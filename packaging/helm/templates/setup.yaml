@@ -1,4 +1,4 @@
-{{- /* Pods need the first Job's keys. No pod's readiness needs the second Job, so `--wait` can't block it. */}}
+{{- /* Pods need the Job serai-keys. No pod's readiness needs serai-access, so `--wait` can't block it. */}}
 {{- $namespace := quote .Release.Namespace }}
 {{- $labels := include "serai.labels" "setup" }}
 {{- $external := .Values.externalServers }}
@@ -57,13 +57,16 @@ spec:
             - {{ print "-external-ca=" . | quote }}
             {{- end }}
           resources: {requests: {cpu: 50m, memory: 32Mi}}
+{{- /* Helm skips the later Job if the rollout takes too long. The early one gives way if the servers are down. */}}
+{{- range $name, $when := dict "serai-access-early" "pre-upgrade,pre-rollback" "serai-access" $after }}
+{{- with $ }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: serai-access
+  name: {{ $name }}
   namespace: {{ $namespace }}
-  annotations: {{ merge (dict "helm.sh/hook" $after) $job | toJson }}
+  annotations: {{ merge (dict "helm.sh/hook" $when "helm.sh/hook-weight" "2") $job | toJson }}
 spec:
   backoffLimit: 0
   template:
@@ -83,6 +86,7 @@ spec:
             - -ca-file=/serai/ca.pem
             - -token-file=/serai/token
             - -own-servers={{ empty $external.addresses }}
+            - -early={{ ne $when $after }}
             - -sync={{ .Values.sync.enabled }}
             - -token-lifetime={{ .Values.tokenLifetime }}
             - -jwks-url={{ include "serai.jwksURL" . }}
@@ -103,3 +107,5 @@ spec:
             sources:
               - secret: {name: {{ $external.aclTokenSecret | default "serai-admin" | quote }}, items: [{key: token, path: token}]}
               - configMap: {name: serai-ca}
+{{- end }}
+{{- end }}

@@ -4,6 +4,7 @@ import KubeMapping
 /// What the service accounts of one Kubernetes get by a login.
 public struct AccessPlan: Sendable {
     public struct Rule: Sendable, Equatable {
+        public let method: String
         public let selector: String
         public let bindType: String
         public let bindName: String
@@ -29,6 +30,11 @@ public struct AccessPlan: Sendable {
         self.syncs = syncs
     }
 
+    /// The controller has its own auth method, so pods can't use up its tokens. No cluster's name has an underscore.
+    public static func syncMethod(of clusterName: String) -> String { clusterName + "_sync" }
+
+    var methods: [String] { [self.clusterName, Self.syncMethod(of: self.clusterName)] }
+
     /// The name of the controller's policy, and of its node.
     var syncName: String { "k8s-sync-\(self.clusterName)" }
 
@@ -51,13 +57,19 @@ public struct AccessPlan: Sendable {
         var rules: [Rule] = []
         if self.syncs {
             let selector: String = Self.selector(Self.controller, in: self.namespace)
-            rules.append(Rule(selector: selector, bindType: "policy", bindName: self.syncName))
+            rules.append(
+                Rule(
+                    method: Self.syncMethod(of: self.clusterName), selector: selector, bindType: "policy",
+                    bindName: self.syncName))
         }
         for namespace in self.grants.namespaces {
             let patterns = Set<String>(self.grants.patterns[namespace] ?? [])
             for pattern in patterns.sorted() where !NameGrants.isReserved(pattern) {
                 let selector: String = Self.selector(pattern, in: namespace)
-                rules.append(Rule(selector: selector, bindType: "service", bindName: "${value.account}"))
+                rules.append(
+                    Rule(
+                        method: self.clusterName, selector: selector, bindType: "service", bindName: "${value.account}")
+                )
             }
         }
         return rules

@@ -8,7 +8,7 @@ import Logging
 import NIOCore
 import Units
 
-/// Writes the auth method, policies, binding rules and DNS token of one Kubernetes. A second run writes nothing.
+/// Writes the auth methods, policies, binding rules and DNS token of one Kubernetes. A second run writes nothing.
 public struct ChartAccess: Sendable {
     public struct Logins: Sendable {
         let jwksURL: String
@@ -40,26 +40,35 @@ public struct ChartAccess: Sendable {
         self.logger = logger
     }
 
+    /// Only warns of an outage, because the upgrade that follows may be its repair.
+    public func applyIfPossible() async throws {
+        do { try await self.apply(ownsServers: false, seconds: 15) } catch {
+            if error is SetupFailure { throw error }
+            self.logger.warning("access will be set up after the rollout", metadata: ["reason": "\(error)"])
+        }
+    }
+
     /// - Parameter ownsServers: true also brings the servers' join token and the CA up to date.
-    public func apply(ownsServers: Bool) async throws {
+    public func apply(ownsServers: Bool, seconds: Int = 240) async throws {
         let keys = ChartKeys(namespace: self.plan.namespace, kube: self.kube, logger: self.logger)
-        try await repeatSetup("setting up access", logger: self.logger) {
-            // The method comes first, because it claims the cluster's name.
-            try await self.writeMethod()
+        try await repeatSetup("setting up access", seconds: seconds, logger: self.logger) {
+            // The methods come first, because they claim the cluster's name.
+            for method in self.plan.methods { try await self.writeMethod(method) }
             try await self.writeDNSToken(keys.dnsToken())
             if self.plan.syncs { _ = try await self.writePolicy(self.plan.syncName, self.plan.syncPolicy) }
-            try await self.writeRules()
-            for token in try await self.list("tokens?authmethod=\(self.plan.clusterName)") {
-                if self.plan.revokes(token) { try await self.delete("token", token["AccessorID"]) }
+            for method in self.plan.methods {
+                try await self.writeRules(of: method)
+                for token in try await self.list("tokens?authmethod=\(method)") {
+                    if self.plan.revokes(token) { try await self.delete("token", token["AccessorID"]) }
+                }
             }
             if ownsServers { try await keys.follow(self.serai) }
         }
     }
 
-    private func writeMethod() async throws {
+    private func writeMethod(_ name: String) async throws {
         let system: JSONValue = try await self.kube.get("/api/v1/namespaces/kube-system") ?? .null
         guard let uid = system["metadata"]["uid"].text else { throw SetupFailure("kube-system does not exist") }
-        let name: String = self.plan.clusterName
         let owner: JSONValue = .string("\(Self.mark) kube-system=\(uid)")
         let old: JSONValue? = try await self.find("auth-method/\(name)")
         if let old, old["Description"] != owner {
@@ -83,6 +92,7 @@ public struct ChartAccess: Sendable {
         ]
         if let old, old["Config"].fields == config, method.allSatisfy({ old[$0.key] == $0.value }) { return }
         method["Config"] = JSONValue(config)
+        method["MaxTokens"] = old?.fields["MaxTokens"]
         try await self.put(old == nil ? "auth-method" : "auth-method/\(name)", JSONValue(method), about: name)
     }
 
@@ -126,11 +136,11 @@ public struct ChartAccess: Sendable {
     }
 
     /// Adds before it deletes, so that a name that stays granted can always log in.
-    private func writeRules() async throws {
-        var surplus: [JSONValue] = try await self.list("binding-rules?authmethod=\(self.plan.clusterName)")
-        for rule in self.plan.rules {
+    private func writeRules(of method: String) async throws {
+        var surplus: [JSONValue] = try await self.list("binding-rules?authmethod=\(method)")
+        for rule in self.plan.rules where rule.method == method {
             let fields: [String: String] = [
-                "AuthMethod": self.plan.clusterName, "Description": Self.mark, "Selector": rule.selector,
+                "AuthMethod": method, "Description": Self.mark, "Selector": rule.selector,
                 "BindType": rule.bindType, "BindName": rule.bindName,
             ]
             if let index = surplus.firstIndex(where: { old in fields.allSatisfy { old[$0.key].text == $0.value } }) {

@@ -163,23 +163,31 @@ public actor CatalogSync {
 
     private func lead() async {
         await self.identifyCluster()
-        let lease: SyncLease = self.lease
-        while await lease.acquire() {
-            self.logger.info("this replica syncs Services", metadata: ["node": "\(self.node.name)"])
-            await withTaskGroup(of: Void.self) { group in
-                group.addTask { await self.write() }
-                group.addTask { await self.repair() }
-                group.addTask { await self.tellProblems() }
-                await lease.hold()
-                group.cancelAll()
+        let (lease, node): (SyncLease, SyncNode) = (self.lease, self.node)
+        while !Task.isCancelled {
+            // A replica shows its token only to its own node's agent. Without that agent, the other replica must write.
+            await node.wait(untilReachable: true)
+            if await lease.acquire() {
+                self.logger.info("this replica syncs Services", metadata: ["node": "\(node.name)"])
+                await withTaskGroup(of: Void.self) { group in
+                    group.addTask { await self.write() }
+                    group.addTask { await self.repair() }
+                    group.addTask { await self.tellProblems() }
+                    group.addTask { await lease.hold() }
+                    group.addTask { await node.wait(untilReachable: false) }
+                    await group.next()
+                    group.cancelAll()
+                }
+                self.state.forgetCatalog()
             }
-            self.state.forgetCatalog()
-            if !Task.isCancelled { self.logger.warning("this replica has lost the Lease, and stops syncing Services") }
-        }
-        // A new task is not cancelled.
-        let release: Task<Void, any Error> = Task { try await lease.release() }
-        if case .failure(let error) = await release.result {
-            self.logger.warning("the Lease is left to expire", metadata: ["reason": "\(error)"])
+            if !Task.isCancelled {
+                self.logger.warning("this replica has lost the Lease or the catalog, and stops syncing")
+            }
+            // A new task is not cancelled.
+            let release: Task<Void, any Error> = Task { try await lease.release() }
+            if case .failure(let error) = await release.result {
+                self.logger.warning("the Lease is left to expire", metadata: ["reason": "\(error)"])
+            }
         }
     }
 

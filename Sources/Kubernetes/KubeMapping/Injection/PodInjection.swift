@@ -66,6 +66,11 @@ struct PodInjection {
         var patch: [JSONValue] = self.set("spec", "initContainers", to: .array(added + initContainers))
         patch += self.set("spec", "containers", to: .array(containers))
         patch += self.set("spec", "volumes", to: .array(Self.addedVolumes + volumes))
+        var secrets: [JSONValue] = self.spec["imagePullSecrets"].elements
+        for name: String in self.settings.pullSecrets where !secrets.map(Manifest.name).contains(name) {
+            secrets.append(JSONValue(texts: ["name": name]))
+        }
+        if !secrets.isEmpty { patch += self.set("spec", "imagePullSecrets", to: .array(secrets)) }
         for name: String in ["annotations", "labels"] {
             let marked: JSONValue = Manifest.setting(
                 PodInstance.injectedLabel, to: .string("injected"), in: self.pod["metadata"][name])

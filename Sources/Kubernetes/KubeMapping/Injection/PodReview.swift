@@ -5,6 +5,7 @@ public struct InjectionSettings: Sendable {
     public var image: String
     public var envoyImage: String
     public var pullPolicy: String
+    public var pullSecrets: [String]
     public var agent: String
     public var authMethod: String
     public var grants: NameGrants
@@ -17,11 +18,12 @@ public struct InjectionSettings: Sendable {
 
     public init(
         image: String, envoyImage: String, pullPolicy: String, agent: String, authMethod: String, grants: NameGrants,
-        isTransparent: Bool
+        isTransparent: Bool, pullSecrets: [String] = []
     ) {
         self.image = image
         self.envoyImage = envoyImage
         self.pullPolicy = pullPolicy
+        self.pullSecrets = pullSecrets
         self.agent = agent
         self.authMethod = authMethod
         self.grants = grants

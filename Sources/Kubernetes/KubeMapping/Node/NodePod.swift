@@ -33,7 +33,7 @@ public struct NodePod: KubeObject {
 
 /// Names one pod. A registration can claim any uid, so a fact about a pod counts only for all three names together.
 public struct PodReference: Sendable, Hashable, Comparable {
-    private let namespace: String
+    let namespace: String
     private let name: String
     let uid: String
 

@@ -8,13 +8,16 @@ import Units
 /// - Nothing is removed unless the watch is current.
 /// - A pod's absence from the watch proves nothing, because a sidecar can be faster than the watch. A direct read decides.
 /// - A check keeps its status while nothing is known of its pod.
+/// - A missing grant alone proves nothing, because a login can be faster than the agent's grants.
 public struct NodePods: Sendable {
     public struct Service: Sendable, Equatable {
         public var id: String
         public var name: String
         public var meta: [String: String]
+        public var hasPort: Bool
 
-        public init(id: String, name: String, meta: [String: String]) {
+        public init(id: String, name: String, meta: [String: String], hasPort: Bool = true) {
+            self.hasPort = hasPort
             self.id = id
             self.name = name
             self.meta = meta
@@ -46,11 +49,14 @@ public struct NodePods: Sendable {
         /// Another service has taken an id that belongs to a pod. The pod's token could not replace the row.
         case evictService(String)
         case evictCheck(String)
+        /// The instance has no grant. Remove it if its token has ended.
+        case verify(service: String)
     }
 
     /// What is known of a pod that the watch does not show.
     private struct Unwatched {
         var stage: NodePod.Stage?
+        var account: String?
         var readAt: Instant?
     }
 
@@ -60,7 +66,13 @@ public struct NodePods: Sendable {
     private static let renewalInterval: Nanoseconds = .seconds(60)
     private static let mostReads: Int = 8
     private static let sidecarSuffix: String = "-sidecar-proxy"
+    private static let withdrawn: String = "The pod's namespace may no longer use this name"
+    private static let portless: String = "The pod has no port, so it only makes calls"
 
+    /// Nil while they are unknown.
+    public var grants: NameGrants?
+    /// The pods that have had a grant. The output of a check carries a withdrawal over a restart.
+    private var onceGranted: Set<PodReference> = []
     private var pods: [PodReference: NodePod] = [:]
     private var isCurrent: Bool = false
     private var unwatched: [PodReference: Unwatched] = [:]
@@ -94,7 +106,10 @@ public struct NodePods: Sendable {
     public mutating func found(_ pod: NodePod?, for reference: PodReference) {
         guard self.unwatched[reference]?.stage != .ended else { return }
         var stage: NodePod.Stage = .ended
-        if let pod, pod.meta.uid == reference.uid { stage = pod.stage }
+        if let pod, pod.meta.uid == reference.uid {
+            stage = pod.stage
+            self.unwatched[reference]?.account = pod.service
+        }
         self.unwatched[reference]?.stage = stage
     }
 
@@ -117,11 +132,26 @@ public struct NodePods: Sendable {
             guard let reference = PodReference(claimedBy: service) else { continue }
             if self.pods[reference] == nil { claimed[reference] = self.unwatched[reference] ?? Unwatched() }
             let stage: NodePod.Stage? = self.pods[reference]?.stage ?? claimed[reference]?.stage
+            if let account = self.pods[reference]?.service ?? claimed[reference]?.account,
+                account != service.name.lowercased()
+            {
+                if self.isCurrent { due.append(.evictService(service.id)) }
+                continue
+            }
+            let isGranted: Bool? = self.grants?.allows(service.name, in: reference.namespace)
+            let wasWithdrawn: Bool = readiness[service.id]?.output == Self.withdrawn
+            if isGranted == true || wasWithdrawn { self.onceGranted.insert(reference) }
+            var obstacle: String? = service.hasPort ? nil : Self.portless
+            if isGranted != true, self.onceGranted.contains(reference) { obstacle = Self.withdrawn }
+            if isGranted == false, self.isCurrent { due.append(.verify(service: service.id)) }
             if stage == .ended, self.isCurrent { due.append(.remove(service: service.id)) }
             // A removal needs the disk, and a report does not.
-            if let check = readiness[service.id], let report = self.report(stage, to: check) { due.append(report) }
+            if let check = readiness[service.id], let report = self.report(stage, obstacle, to: check) {
+                due.append(report)
+            }
         }
         self.unwatched = claimed
+        self.onceGranted = self.onceGranted.filter { self.pods[$0] != nil || claimed[$0] != nil }
         if self.isCurrent {
             due += self.evictions(services, checks)
             due += self.beginReads(at: now)
@@ -131,11 +161,13 @@ public struct NodePods: Sendable {
         return due
     }
 
-    private mutating func report(_ stage: NodePod.Stage?, to check: Check) -> Action? {
-        let status: String = stage.map { $0 == .ready ? "passing" : "critical" } ?? check.status
-        let report: Action = .report(check: check.id, status: status, output: stage?.rawValue ?? check.output)
+    private mutating func report(_ stage: NodePod.Stage?, _ obstacle: String?, to check: Check) -> Action? {
+        let status: String =
+            obstacle != nil ? "critical" : stage.map { $0 == .ready ? "passing" : "critical" } ?? check.status
+        let report: Action = .report(
+            check: check.id, status: status, output: obstacle ?? stage?.rawValue ?? check.output)
         // The output of an unknown pod's check may be any text, so it is not kept.
-        let mark: Action = stage == nil ? .report(check: check.id, status: "", output: "") : report
+        let mark: Action = stage == nil && obstacle == nil ? .report(check: check.id, status: "", output: "") : report
         let isNew: Bool = self.reported.insert(mark).inserted
         return isNew || status != check.status ? report : nil
     }

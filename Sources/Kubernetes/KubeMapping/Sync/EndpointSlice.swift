@@ -63,8 +63,25 @@ public struct NodePortHost: KubeObject {
 /// A pod with a sidecar. It registers itself, so the sync leaves it out.
 public struct UnsyncedPod: KubeObject {
     public let meta: ObjectMeta
+    /// Nil unless the pod is in transparent mode.
+    let gate: Gate?
 
-    public init(_ json: JSONValue) { self.meta = ObjectMeta(of: json).bare }
+    /// The sidecar takes only calls to `service`, except at the open ports.
+    struct Gate: Sendable, Equatable {
+        let service: String
+        let openPorts: [Int]
+    }
+
+    public init(_ json: JSONValue) {
+        let texts: [String] = json["spec"]["initContainers"].elements.compactMap {
+            Manifest.variable(SidecarPlan.variable, of: $0)
+        }
+        let plan: SidecarPlan? = try? SidecarPlan(text: texts.last ?? "")
+        self.meta = ObjectMeta(of: json).bare
+        self.gate = plan.flatMap {
+            $0.isTransparent ? Gate(service: $0.service, openPorts: $0.excludedInboundPorts) : nil
+        }
+    }
 
     /// The ways in which an endpoint can refer to it.
     var references: [String] { [self.meta.uid, self.meta.key] }

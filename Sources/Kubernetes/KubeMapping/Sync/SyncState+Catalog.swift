@@ -84,7 +84,7 @@ extension SyncState {
 
     /// The next transaction. Small changes go first, so a large Service delays no other. Call `finish` before the next one.
     public mutating func nextWrites(atMost limit: Int) -> [SyncWrite] {
-        guard self.incomplete.isEmpty, self.stored != nil else { return [] }
+        guard self.incomplete.isSubset(of: [.hosts]), self.stored != nil else { return [] }
         for key in self.changed.sorted() { self.plan(key) }
         if self.changed.isEmpty { self.hasMappedAll = true }
         let sizes: [(Int, String)] = self.planned.map { ($0.value.count, $0.key) }
@@ -102,11 +102,12 @@ extension SyncState {
         if let service = self.services[key] {
             let claim: Claim? = self.claim(of: key)
             if claim != nil, self.isNameTaken[key] == nil { return }
-            problems = service.problems
+            if service.source.kind == .nodePort, service.claim != nil, self.incomplete.contains(.hosts) { return }
+            let slices: [EndpointSlice] = self.slices[key, default: [:]].sorted { $0.key < $1.key }.map(\.value)
+            problems = service.problems + service.mismatches(in: slices, gates: self.gates)
             if let claim, self.isNameTaken[key] == true || self.isOutranked(claim) {
                 problems.append(service.refusal(of: claim.name, "belongs to a machine or another namespace"))
             } else {
-                let slices: [EndpointSlice] = self.slices[key, default: [:]].sorted { $0.key < $1.key }.map(\.value)
                 wanted = service.instances(of: slices, hosts: self.hosts, meshedPods: self.meshedPods)
             }
         }

@@ -20,6 +20,7 @@ public struct SyncState: Sendable {
     private var sliceOwners: [String: String] = [:]
     var hosts: [String: String] = [:]
     var meshedPods: Set<String> = []
+    var gates: [String: UnsyncedPod.Gate] = [:]
     /// The meshed pods that were deleted, with the number of sweeps since then. A slice may still have them.
     private var endedPods: [String: Int] = [:]
     /// The keys for each pod, once for each endpoint.
@@ -51,7 +52,7 @@ public struct SyncState: Sendable {
         self.syncsByDefault = syncsByDefault
     }
 
-    /// Nothing is written until the source is listed again.
+    /// Nothing is written until the source is listed again. The hosts hold back only NodePort Services.
     public mutating func lose(_ source: Source) { self.incomplete.insert(source) }
 
     mutating func mark(_ key: String) {
@@ -145,6 +146,7 @@ public struct SyncState: Sendable {
     public mutating func set(pod: UnsyncedPod, exists: Bool) {
         for reference in pod.references {
             self.endedPods[reference] = exists ? nil : 0
+            self.gates[reference] = pod.gate
             guard self.meshedPods.insert(reference).inserted else { continue }
             for key in self.podUsers[reference] ?? [] { self.mark(key) }
         }
@@ -156,6 +158,7 @@ public struct SyncState: Sendable {
         for pod in self.endedPods.filter({ $0.value > 1 }).keys.sorted() where self.podUsers[pod] == nil {
             self.endedPods[pod] = nil
             self.meshedPods.remove(pod)
+            self.gates[pod] = nil
         }
     }
 

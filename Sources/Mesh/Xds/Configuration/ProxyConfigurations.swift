@@ -64,7 +64,7 @@ actor ProxyConfigurations {
         }
     }
 
-    func setExtraAddresses(_ addresses: [MeshInstance.Place: String]) {
+    func setExtraAddresses(_ addresses: [MeshInstance.Place: ExtraDestination]) {
         self.obey(self.core.update(extraAddresses: addresses))
     }
 

@@ -170,6 +170,7 @@ extension ProxyCore {
     /// must not get a cluster without them.
     private func awaitsInstances(_ proxy: Proxy) -> Bool {
         if proxy.queries.contains(where: { self.queryResults[$0] == nil }) { return true }
+        if proxy.snapshot?.redirected != nil, self.awaitsExtraInstances { return true }
         if proxy.registration.kind == .meshGateway { return proxy.clusters.keys.contains(where: self.awaitsPortNames) }
         return proxy.clusters.contains { name, targets in
             // The rows of a peer tell the protocol of the listener.

@@ -135,7 +135,7 @@ extension ProxyCore {
     mutating func look(forClustersOf services: Set<String>) {
         // A cluster follows the own name of each of its targets.
         let clusters: Set<String> = Set(services.flatMap { self.catalog.names.users(of: $0) })
-        for cluster in clusters.sorted() { self.look(for: cluster) }
+        for cluster in clusters.sorted() where cluster != Self.extraUser { self.look(for: cluster) }
     }
 
     /// Follows the instances of all targets of the cluster.
@@ -156,7 +156,7 @@ extension ProxyCore {
         self.refreshEndpoints(cluster)
     }
 
-    private mutating func setNames(_ names: [String], far topics: [ViewTopic], of cluster: String) {
+    mutating func setNames(_ names: [String], far topics: [ViewTopic], of cluster: String) {
         let (added, dropped) = self.catalog.names.replace(names, of: cluster)
         for name in added { self.follow(.catalog(name)) }
         for name in dropped { self.unfollow(.catalog(name)) }

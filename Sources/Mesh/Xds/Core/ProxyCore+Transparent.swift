@@ -12,14 +12,6 @@ extension ProxyCore {
     /// Intentions often outlive their service, and each name costs a cluster and two views.
     private static let mostAbsent: Int = 200
 
-    /// Replaces the addresses that lead to services besides those of the catalog.
-    public mutating func update(extraAddresses: [MeshInstance.Place: String]) -> [ProxyDirective] {
-        self.extraAddresses = extraAddresses.mapValues(\.asciiLowercased)
-        let ids: [String] = self.proxies.keys.sorted().filter { self.proxies[$0]?.snapshot?.redirected != nil }
-        self.build(ids)
-        return self.finish()
-    }
-
     /// Returns false as long as the services are unknown. So a proxy never gets only some of them.
     mutating func addCallable(
         by proxy: ProxyRegistration, _ visibility: CatalogVisibility, _ registry: Registry, _ facts: inout MeshFacts
@@ -51,7 +43,7 @@ extension ProxyCore {
         if !self.extraAddresses.isEmpty {
             // An intention alone must not divert the calls of a service that is still outside of the mesh.
             let meshed: Set<String> = Set(services.prefix(Self.mostCallable))
-            facts.extraAddresses = self.extraAddresses.filter { meshed.contains($0.value) }
+            facts.extraAddresses = self.divertedAddresses(to: meshed, registry)
         }
         for service in facts.callable { facts.places[service] = self.places(of: service, visibility) }
         return true
@@ -74,7 +66,10 @@ extension ProxyCore {
 
     /// Marks the transparent proxies for which the addresses of a service may have changed.
     mutating func outdateRedirected(for service: CatalogService, before: CatalogService) {
-        let isSame: Bool = service.places == before.places
+        if before.instances == nil, !self.extraAddresses.isEmpty {
+            self.work.unassembled.formUnion(self.proxies.filter { $0.value.resources == nil }.keys)
+        }
+        let isSame: Bool = service.places == before.places && !self.changesExtraAddresses(service, before: before)
         let ids: Set<String> = self.needs.users(of: isSame ? .ownEndpoints : .source(.overview))
         // An address may have moved to a node that a proxy does not see. A change of checks moves nothing.
         let hasSameRows = { service.all.elementsEqual(before.all) { $0.node == $1.node && $0.service == $1.service } }

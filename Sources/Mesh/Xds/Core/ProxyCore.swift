@@ -26,7 +26,9 @@ public struct ProxyCore: Sendable {
     var datacenters: Set<String> = []
     var peers: Peers = .init()
     /// The services at addresses that the catalog does not know, in lower case.
-    var extraAddresses: [MeshInstance.Place: String] = [:]
+    var extraAddresses: [MeshInstance.Place: ExtraDestination] = [:]
+    /// Those that have moved into the mesh.
+    var diverted: Set<ExtraDestination> = []
     var secrets = Secrets()
     var queryResults: [QueryCall: QueryResult] = [:]
     var gates: GateHistory

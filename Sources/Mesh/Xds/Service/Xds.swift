@@ -89,7 +89,7 @@ public final class Xds: Sendable {
     /// Transparent proxies send connections to these addresses to the named services, if those are in the mesh and may be
     /// called. Each call replaces all addresses. They are not saved, so set them before `listen`.
     /// - Parameter addresses: IP addresses in their shortest form.
-    public func setExtraAddresses(_ addresses: [MeshInstance.Place: String]) async {
+    public func setExtraAddresses(_ addresses: [MeshInstance.Place: ExtraDestination]) async {
         await self.configurations.setExtraAddresses(addresses)
     }
 

@@ -1,34 +1,48 @@
 import AgentConfig
+import ClusterAPI
 import KubeClient
 import KubeMapping
 import KubeNode
 import LocalAgent
+import Logging
 import Xds
 
 /// Follows the pods of this node and the cluster IPs of Services. It starts before proxies can connect.
 struct KubernetesPart: NodePart {
     private let pods: PodWatcher
     private let addresses: ClusterAddressWatcher
+    private let namesFile: String
+    private let logger: Logger
     private let task: BackgroundTask = .init()
 
     /// Nil on a node outside of Kubernetes.
-    init?(_ node: NodeContext, agent: LocalAgent, xds: Xds) throws {
+    init?(_ node: NodeContext, agent: LocalAgent, xds: Xds, callers: any CallerDirectory) throws {
         let settings: AgentConfiguration.Kubernetes = node.configuration.kubernetes
         if settings.nodeName.isEmpty { return nil }
-        let grants: NameGrants
+        self.namesFile = settings.namesFile
+        self.logger = node.logger
         let kube: KubeClient
         do {
-            grants = try NameGrants(json: settings.names.isEmpty ? "{}" : settings.names)
             kube = try KubeClient()
         } catch {
             throw AgentFailure("kubernetes: \(error)")
         }
-        self.pods = PodWatcher(nodeName: settings.nodeName, kube: kube, agent: agent, logger: node.logger)
+        self.pods = PodWatcher(nodeName: settings.nodeName, kube: kube, agent: agent, logger: node.logger) { token in
+            do throws(CallerFailure) {
+                _ = try await callers.findSoon(token)
+            } catch {
+                if case .refused = error { return true }
+            }
+            return false
+        }
         self.addresses = ClusterAddressWatcher(
-            grants: grants, kube: kube, dataDirectory: node.configuration.dataDirectory, logger: node.logger
+            kube: kube, dataDirectory: node.configuration.dataDirectory, logger: node.logger
         ) { addresses in
-            var services: [MeshInstance.Place: String] = [:]
-            for one in addresses { services[MeshInstance.Place(address: one.address, port: one.port)] = one.service }
+            var services: [MeshInstance.Place: ExtraDestination] = [:]
+            for one in addresses {
+                services[MeshInstance.Place(address: one.address, port: one.port)] = ExtraDestination(
+                    service: one.service, meta: one.requiredMeta)
+            }
             await xds.setExtraAddresses(services)
         }
     }
@@ -37,8 +51,17 @@ struct KubernetesPart: NodePart {
         await self.addresses.restore()
         self.task.start {
             async let pods: Void = self.pods.run()
+            async let names: Void = self.followNames()
             await self.addresses.run()
-            await pods
+            _ = await (pods, names)
+        }
+    }
+
+    private func followNames() async {
+        if self.namesFile.isEmpty { return await self.addresses.use(NameGrants()) }
+        await NamesFile.follow(self.namesFile, logger: self.logger) { grants in
+            await self.pods.use(grants)
+            await self.addresses.use(grants)
         }
     }
 
