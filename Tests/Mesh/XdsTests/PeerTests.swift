@@ -289,7 +289,7 @@ import Xds
             let listener: EnvoyListener = try self.resources().read(.listener, name, as: EnvoyListener.self)
             let matcher: EnvoyMatcher = listener.filterChainMatcher
             var names: [String] = Array(matcher.matcherTree.exactMatchMap.map.keys)
-            for one in matcher.onNoMatch.matcher.matcherList.matchers {
+            for one in matcher.matcherList.matchers + matcher.onNoMatch.matcher.matcherList.matchers {
                 names.append(one.predicate.singlePredicate.valueMatch.suffix)
             }
             found[listener.address.socketAddress.portValue, default: []] += names.sorted()

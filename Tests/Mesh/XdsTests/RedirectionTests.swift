@@ -56,6 +56,7 @@ struct RedirectionTests {
             let resource: EncodedResource = try #require(held[.listener][Self.listener])
             let listener: EnvoyListener = try .init(serializedBytes: resource.message.resource.value)
             return try (1...4).map { try self.chain(listener, "10.96.0.\($0)", port) }
+                .map { name in String(name.prefix { $0 != " " }) }
         }
         let plain: String = "original-destination"
         let first: [String] = try chains(
