@@ -6,7 +6,7 @@ imagePullPolicy: IfNotPresent
 # Names of Secrets, also for meshed pods. Create them in each namespace.
 imagePullSecrets: []
 
-# Each Kubernetes that shares the servers needs a name of its own.
+# Each Kubernetes that shares the servers needs a name of its own. An upgrade can't change these two.
 clusterName: kubernetes
 datacenter: dc1
 
@@ -23,6 +23,9 @@ servers:
   # Kubernetes refuses a change of these two after the installation.
   storage: 10Gi
   storageClass: ""
+  # Servers share a node only if they must. Give them three nodes, or the loss of one can stop all writes.
+  nodeSelector: {}
+  tolerations: []
   resources:
     requests: {cpu: 100m, memory: 128Mi}
   # More keys of Serai's configuration, such as {log_level: debug}. They go into a ConfigMap.

@@ -29,6 +29,8 @@ COMPONENT = "app.kubernetes.io/component="
 USUAL: dict[str, object] = {
     "names": {"apps": ["apps-*"], "other": ["other-*"], "strict": ["strict-*"]},
     "tokenLifetime": "1m",
+    "servers": {"config": {"log_level": "info"}, "nodeSelector": {"beta.kubernetes.io/os": "linux"}},
+    "agents": {"config": {"log_level": "info"}},
     "mesh": {"certificateLifetime": "1m"},
 }
 

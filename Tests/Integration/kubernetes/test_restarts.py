@@ -81,6 +81,42 @@ def upgrade(*flags):
     return run("helm", "upgrade", "serai", releases.CHART, "-n", "serai", "--reuse-values", *flags)
 
 
+def test_helm_refuses_changes_that_would_break_what_runs(vm):
+    App("web").start()
+    for change in ("mesh.enabled=false", "servers.replicas=2", "datacenter=dc2", "clusterName=other"):
+        with pytest.raises(Failed, match=rf"checks.yaml.*{change.partition('=')[0]}"):
+            upgrade("--dry-run=server", "--set", change)
+    upgrade("--dry-run=server", "--set=servers.replicas=5")
+    before = uids("server") | uids("agent")
+    for role in ("servers", "agents"):
+        with pytest.raises(Failed, match="pre-upgrade"):
+            upgrade(f"--set={role}.config.log_levl=debug")
+        assert "did you mean log_level" in kube.kubectl("-n", "serai", "logs", f"job/serai-validate-{role}")
+    assert uids("server") | uids("agent") == before
+    saved = kube.call(place := kube.path("secrets", "serai", "serai-admin"))["data"]
+    kube.call(place, "DELETE")
+    try:
+        with pytest.raises(Failed, match="serai-admin is missing"):
+            upgrade()
+    finally:
+        kube.call(kube.path("secrets", "serai"), "POST", {"metadata": {"name": "serai-admin"}, "data": saved})
+
+
+def test_pods_resolve_names_while_another_node_is_cut_off(vm):
+    nodes = [pod["spec"]["nodeName"] for pod in kube.living("serai", COMPONENT + "server")]
+    lost, kept = sorted(["node-1", "node-2"], key=nodes.count)
+    pod = App("plain", meshed=False).start(kept).pod()
+    address = kube.call(kube.path("services", "serai", "serai-dns"))["spec"]["clusterIP"]
+    script = f"for n in $(seq 12); do timeout 2 nslookup -type=a {kept}.node.consul {address} || exit 1; done"
+    query = ("-n", "apps", "exec", pod.name, "--", "sh", "-c", script)
+    kube.kubectl(*query)
+    run("ip", "link", "set", lost, "down")
+    try:
+        assert kube.kubectl(*query).count("Name:") == 12
+    finally:
+        run("ip", "link", "set", lost, "up")
+
+
 def test_a_wrong_image_stops_an_upgrade(vm):
     before = uids("agent")
     try:

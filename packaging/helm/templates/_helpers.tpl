@@ -18,7 +18,7 @@
 {{/* Service links would add variables that begin with SERAI_. */}}
 {{- define "serai.pod" -}}
 enableServiceLinks: false
-nodeSelector: {kubernetes.io/os: linux}
+nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") (.nodeSelector | default dict) | toJson }}
 securityContext:
   runAsNonRoot: true
   runAsUser: 8300

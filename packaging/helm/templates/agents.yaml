@@ -30,7 +30,7 @@ metadata: {name: serai-agent, namespace: {{ $namespace }}}
 data:
   chart.json: {{ quote $chart }}
   values.json: {{ quote $values }}
-  # The agent rereads this file. It has no extension, so -config-dir skips it.
+  # The agent rereads this file.
   names: {{ include "serai.names" . | quote }}
 ---
 apiVersion: v1
@@ -55,13 +55,21 @@ metadata:
   annotations: {consul.hashicorp.com/service-sync: "false"}
 spec:
   selector: {{ $labels }}
+  {{- if semverCompare ">=1.34.0-0" .Capabilities.KubeVersion.Version }}
+  # Kubernetes takes almost a minute to notice a lost node. Until then, that node would get its share of all queries.
+  trafficDistribution: PreferSameNode
+  {{- end }}
   ports:
     - {name: udp, protocol: UDP, port: 53, targetPort: 8600}
     - {name: tcp, protocol: TCP, port: 53, targetPort: 8600}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
-metadata: {name: serai-agent, namespace: {{ $namespace }}, labels: {{ $labels }}}
+metadata:
+  name: serai-agent
+  namespace: {{ $namespace }}
+  labels: {{ $labels }}
+  annotations: {{ pick .Values "datacenter" "clusterName" | toJson }}
 spec:
   # Two agents can't share a data directory.
   updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: {{ toJson .Values.agents.maxUnavailable }}, maxSurge: 0}}
@@ -100,7 +108,8 @@ spec:
           command: [serai, agent]
           args:
             - -config-file=/serai/dns/acl.json
-            - -config-dir=/serai/configuration
+            - -config-file=/serai/configuration/chart.json
+            - -config-file=/serai/configuration/values.json
             - -data-dir=/var/lib/serai/$(CLUSTER_ID)
             # A service account's token proves only the node's own name. With a join token, several Kubernetes may have that name.
             - -node=$(NODE_NAME){{ if $joinToken }}-{{ .Values.clusterName }}{{ end }}

@@ -8,3 +8,30 @@
 {{- if hasKey (.Values.names | default dict) .Release.Namespace }}
   {{- fail "names lists the namespace of the release. Pods there can read Serai's keys: give Serai a namespace of its own" }}
 {{- end }}
+{{- /* The other checks compare with what runs. */}}
+{{- $namespace := .Release.Namespace }}
+{{- if and (not .Values.mesh.enabled) (lookup "admissionregistration.k8s.io/v1" "MutatingWebhookConfiguration" "" "serai") }}
+  {{- range (lookup "v1" "Pod" "" "").items }}
+    {{- if dig "metadata" "labels" "consul.hashicorp.com/connect-inject-status" "" . }}
+      {{- fail (printf "mesh.enabled is false, but the pod %s/%s has a sidecar. It would miss changed intentions, and its successor would accept all callers. Remove connect-inject from all pods first" .metadata.namespace .metadata.name) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- with lookup "apps/v1" "DaemonSet" $namespace "serai-agent" }}
+  {{- range $key, $old := pick .metadata.annotations "datacenter" "clusterName" }}
+    {{- if ne $old (get $.Values $key) }}
+      {{- fail (printf "%s is %s, and an upgrade can't change it: running pods and stored data have this name" $key $old) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- with lookup "apps/v1" "StatefulSet" $namespace "serai-server" }}
+  {{- $old := int .spec.replicas }}
+  {{- $new := empty $.Values.externalServers.addresses | ternary (int $.Values.servers.replicas) 0 }}
+  {{- $isSafe := and (ge $new 3) (eq $new (sub $old 1 | int)) (eq $old (dig "status" "readyReplicas" 0 . | int)) }}
+  {{- if and (lt $new $old) (not $isSafe) (ne (int $.Values.repairRevision) $.Release.Revision) }}
+    {{- fail (printf "going from %d to %d servers could lose the quorum. Lower servers.replicas by one at a time, while all are ready, and not below 3" $old $new) }}
+  {{- end }}
+{{- end }}
+{{- if and (not .Values.externalServers.addresses) (lookup "v1" "PersistentVolumeClaim" $namespace "data-serai-server-0") (not (lookup "v1" "Secret" $namespace "serai-admin")) }}
+  {{- fail "the servers have volumes, but the Secret serai-admin is missing. Create it with a management token under `token`. A server that still runs makes one: kubectl exec serai-server-0 -- serai acl token create -policy-name global-management" }}
+{{- end }}

@@ -91,7 +91,7 @@ spec:
           readinessProbe: {httpGet: {scheme: HTTPS, port: 8443, path: /ready}, periodSeconds: 2, timeoutSeconds: 3}
           lifecycle: {preStop: {sleep: {seconds: 3}}}
           {{- end }}
-          resources: {requests: {cpu: 20m, memory: 100Mi}}
+          resources: {requests: {cpu: 100m, memory: 100Mi}}
           volumeMounts: [{name: login, mountPath: /serai}]
       volumes:
         - name: login

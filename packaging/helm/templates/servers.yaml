@@ -4,7 +4,7 @@
 {{- $chart := include "serai.serverConfiguration" . | fromYaml | toJson }}
 {{- $values := .Values.servers.config | default dict | toJson }}
 {{- /* $pod covers all that restarts the servers. Kubernetes would stop a ready one while another is down. */}}
-{{- $pod := list $chart $values .Chart.Version (include "serai.pod" .) (include "serai.container" .) .Values.issuer.ca .Values.servers.resources | toJson | sha256sum }}
+{{- $pod := list $chart $values .Chart.Version (include "serai.pod" .) (include "serai.container" .) .Values.issuer.ca (pick .Values.servers "resources" "nodeSelector" "tolerations") | toJson | sha256sum }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "serai-server" }}
   {{- $ready := dig "status" "readyReplicas" 0 . | int }}
   {{- $restarts := ne $pod (dig "metadata" "annotations" "checksum/pod" "" .) }}
@@ -79,7 +79,8 @@ spec:
     spec:
       serviceAccountName: serai-server
       terminationGracePeriodSeconds: 60
-      {{- include "serai.pod" . | nindent 6 }}
+      tolerations: {{ toJson .Values.servers.tolerations }}
+      {{- include "serai.pod" (dict "Values" .Values "nodeSelector" .Values.servers.nodeSelector) | nindent 6 }}
       {{- include "serai.spread" "server" | nindent 6 }}
       containers:
         - name: serai

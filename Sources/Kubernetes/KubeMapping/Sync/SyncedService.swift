@@ -142,7 +142,8 @@ struct SyncedService: Sendable {
         guard let wanted = self.source.meta.annotations["service-port"] else { return true }
         if let number = Int(wanted), (1...65_535).contains(number) { self.fixedPort = number }
         if self.port != nil || self.fixedPort != nil { return true }
-        self.reject("service-port", "must be a port's name, or from 1 to 65535", so: "the Service is not synced")
+        self.reject(
+            "service-port", "must name a port of this Service, or be from 1 to 65535", so: "the Service is not synced")
         return false
     }
 
