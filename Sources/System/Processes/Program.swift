@@ -172,12 +172,22 @@ private enum OpenFiles {
 
     /// Must be called after the actions that open the first three files.
     static func close(_ actions: inout posix_spawn_file_actions_t) {
-        if let closeFrom = self.closeFrom { _ = closeFrom(&actions, 3) } else { self.mark() }
+        if let closeFrom = self.closeFrom { _ = closeFrom(&actions, 3) } else { self.closeEach(&actions) }
     }
 
-    /// Makes all files that are open now close-on-exec. This misses a socket that another thread opens at the same time.
-    private static func mark() {
-        let limit = CInt(clamping: min(sysconf(CInt(_SC_OPEN_MAX)), 65_536))
-        for file in 3..<max(limit, 4) where fcntl(file, F_GETFD) >= 0 { _ = fcntl(file, F_SETFD, FD_CLOEXEC) }
+    /// Other threads may open so many descriptors beyond the table before the child starts.
+    private static let margin: Int = 1024
+
+    /// Closes unused numbers too, because another thread may open a socket meanwhile. glibc ignores those that are not open.
+    private static func closeEach(_ actions: inout posix_spawn_file_actions_t) {
+        let end: Int = min(sysconf(CInt(_SC_OPEN_MAX)), (self.tableSize ?? 65_536) + self.margin)
+        for file in 3..<max(CInt(clamping: end), 3) { posix_spawn_file_actions_addclose(&actions, file) }
+    }
+
+    /// All open descriptors are below this number. Nil without `/proc`.
+    private static var tableSize: Int? {
+        let lines: [Substring] = (OpenFile.text(of: "/proc/self/status") ?? "").split(separator: "\n")
+        guard let line = lines.first(where: { $0.hasPrefix("FDSize:") }) else { return nil }
+        return Int(line.drop(while: { !$0.isNumber }))
     }
 }
