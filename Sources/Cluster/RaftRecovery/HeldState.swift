@@ -47,6 +47,10 @@ public struct HeldState: Sendable {
                 let removed: [Member] = configuration.members(removedBy: next).filter { $0.id != survivor }
                 registry.applyConfiguration(
                     removing: removed.map { ($0.id, $0.name) }, at: entry.index, term: entry.term)
+                // At lower feature levels the leader revokes them later, from a log that the recovery drops.
+                for server in removed where self.configuration?.contains(server.id) != true {
+                    try registry.load(Row.revokedNode(id: server.id.rawValue, name: server.name))
+                }
                 configuration = next
             case .command(let bytes):
                 let envelope: LogEnvelope = try bytes.withUnsafeBytes { try LogEnvelope(wire: $0) }

@@ -95,6 +95,23 @@ struct RecoveryStepTests {
         #expect(try step.run(as: self.credentials, inviting: [], now: 2).copy == "/d/raft.before-recovery-2")
     }
 
+    @Test func aRemovalInTheLogRevokesAtALowFeatureLevelToo() throws {
+        let disk = try self.disk("recovery-removal")
+        do {
+            let log = try LogStorage(directory: "/d/raft", fileSystem: disk)
+            _ = try log.recover(snapshot: nil)
+            let rest = Configuration(voters: Array(self.voters.prefix(2)))
+            let entry = Entry(term: Term(1), index: LogIndex(3), payload: .configuration(rest))
+            let batch = PersistBatch(id: 0, truncateFrom: nil, entries: [entry], hardState: nil, commitHint: .zero)
+            try log.commit([batch])
+        }
+        _ = try RecoveryStep(in: "/d", fileSystem: disk).run(as: self.credentials, inviting: [], now: 5)
+        let registry: Registry = try #require(try self.start(disk).found.registry)
+        let revoked: [Bool] = self.voters.map { registry.isRevoked($0.id) }
+        #expect(registry.featureLevel < Registry.revokingRemovalsLevel)
+        #expect(revoked == [false, false, true])
+    }
+
     @Test func itKeepsNoLessThanWasShown() throws {
         let disk = try self.disk("recovery-less")
         #expect(throws: StorageError.self) {
