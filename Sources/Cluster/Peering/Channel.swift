@@ -22,6 +22,7 @@ final class Channel: Sendable {
         /// Why the record lacks the peer's last facts. Each greeting renews it.
         var unstored: (reason: String, at: Instant)?
         var leftOut: [String] = []
+        var unreadableGateways: [String] = []
         var hasLoggedEnd: Bool = false
         var requests: Int = 0
         /// The peer's bytes and writes so far are paid for at these times.
@@ -101,6 +102,7 @@ final class Channel: Sendable {
             let set: ExportSet = try await self.worker.run { exporter in
                 exporter.update(from: registry, isLinked: !self.ports.otherDatacenters.isEmpty)
                 self.with { [leftOut = exporter.leftOut] in $0.leftOut = leftOut }
+                self.with { [ids = exporter.unreadableGateways] in $0.unreadableGateways = ids }
                 return exporter.set
             }
             if set.digest != digest { return try await self.difference(of: set, from: digest ?? set.digest) }

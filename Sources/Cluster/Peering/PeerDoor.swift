@@ -127,7 +127,10 @@ public struct PeerDoor: LinkHandler {
                 guard let record, record.link?.admits(peer) == true else {
                     return PeerResponse(linkMessage: NoContent())
                 }
+                let deleted: String = String(decoding: request.body.prefix(64), as: UTF8.self)
                 try await self.change(record.name, "end") { stored, _ in
+                    // A late notice must not end a newer peering of the same clusters.
+                    guard deleted.isEmpty || stored?.peerID == deleted else { return }
                     if stored?.id == record.id, stored?.link?.admits(peer) == true { stored?.end() }
                 }
                 return PeerResponse(linkMessage: NoContent())

@@ -9,7 +9,7 @@ public enum PeerMethod: String, CaseIterable, Sendable {
     case establish = "PEER-ESTABLISH"
     /// A visitor asks whether the peering with the target as its id exists.
     case exists = "PEER-EXISTS"
-    /// A visitor has deleted its side of the peering with the target as its id.
+    /// A visitor has deleted its side of the peering with the target as its id. The body is the id of that side, or empty.
     case end = "PEER-END"
     /// The leader's `PeerFacts`, or nothing → `PeerFacts`. The target is the peering's id.
     case hello = "PEER-HELLO"

@@ -17,6 +17,8 @@ public final class Peerings: PeeringAPI {
     let isEnabled: Bool
     let logger: Logger
     let warnings = LogThrottle()
+    /// The tasks that tell peers of a deletion, the oldest first.
+    let endNotices: Mutex<[Task<Void, Never>]> = Mutex([])
     private let log: PeeringLog
     private let files: ImportFiles
     /// The version is the index of the documents, and `.max` after the stop.
@@ -101,6 +103,7 @@ public final class Peerings: PeeringAPI {
     }
 
     public func close() async {
+        for task in self.endNotices.withLock({ $0 }) { task.cancel() }
         guard let channels = self.last.withLock({ exchange(&$0, with: (.max, [:])) })?.channels, !channels.isEmpty
         else { return }
         for channel in channels.values { channel.close(.shuttingDown) }
@@ -225,6 +228,10 @@ extension Channel {
         if let first = known.leftOut.first {
             return "\(known.leftOut.count) services are not exported, such as \(first.shownOfPeer): "
                 + "one has more than 2 MiB, or all have more than \(ExportSet.limits)"
+        }
+        if let id = known.unreadableGateways.first {
+            return "the mesh gateway \(id.shownOfPeer) is not announced, because its Proxy block can't be read: "
+                + "register it again"
         }
         return known.record.meshProblem ?? known.pushFailure
     }

@@ -115,6 +115,21 @@ struct ExportTests {
         }
     }
 
+    @Test func aGatewayWithAnUnreadableBlockIsNamedAndNotAnnounced() throws {
+        var (catalog, exporter, importer) = (Catalog(), Exporter(to: "east"), Importer())
+        catalog.export(["api"])
+        catalog.register("proxy", on: "n1", before: "api")
+        for block in ["", "{", "{}"] {
+            catalog.register("edge", on: "n1", kind: "mesh-gateway", proxy: block)
+            exporter.update(from: catalog.registry, isLinked: false)
+            _ = try importer.apply(exporter.set.difference(from: importer.set.digest), at: 1)
+            let unreadable: [String] = block == "{" ? ["edge"] : []
+            let announced: [ServiceHealth] = importer.registry(of: .meshGateways).meshGateways()
+            #expect(exporter.unreadableGateways == unreadable)
+            #expect(announced.isEmpty != unreadable.isEmpty)
+        }
+    }
+
     /// A liar can compute digests.
     private func signed(_ lines: [[UInt8]]) -> [UInt8] {
         let sum = lines.reduce(UInt128(0)) {

@@ -273,6 +273,18 @@ def test_a_deletion_ends_both_sides_and_frees_the_name(strangers, step):
     peer(*strangers)
 
 
+def test_a_deletion_reaches_the_acceptor_when_the_link_returns(strangers):
+    east, west = strangers
+    with Balancer(east.servers) as line:
+        peer(east, west, ServerExternalAddresses=[line.address])
+        line.lead_to([])
+        west.agent().delete("/v1/peering/east")
+        eventually(lambda: west.any_server().logged("a deleted peer was not told"))
+        line.lead_to(east.servers)
+        east.shows("TERMINATED")
+        east.imports(None)
+
+
 @both_ways
 def test_a_restore_keeps_present_peerings_and_opens_no_other(strangers, folder, step):
     own, other = strangers[::step]

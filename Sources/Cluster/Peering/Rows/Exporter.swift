@@ -16,6 +16,8 @@ public struct Exporter: Sendable {
     public private(set) var set = ExportSet()
     /// The services that exceed a limit. The others still cross, and so do withdrawals.
     public private(set) var leftOut: [String] = []
+    /// The ids of the gateways whose Proxy block can't be read. Their listeners are unknown, so they are not announced.
+    public private(set) var unreadableGateways: [String] = []
     private let peer: String
     private var applied: LogIndex?
     private var isLinked: Bool = false
@@ -40,7 +42,7 @@ public struct Exporter: Sendable {
         if case let mark = entries + [UInt128(registry.servicesIndex)], mark != self.names.mark {
             self.names = (mark, registry.exportedServices.names(for: self.peer, in: registry))
         }
-        let gateways: [ExportedService.Endpoint] = Self.gateways(in: registry, isLinked: isLinked)
+        let gateways: [ExportedService.Endpoint] = self.readGateways(in: registry, isLinked: isLinked)
         let before: [ByteKey: Made] = exchange(&self.gateways, with: gateways) == gateways ? self.made : [:]
         let proxies: [String: Set<String>] =
             gateways.isEmpty || self.names.all.isEmpty ? [:] : registry.meshNames().value
@@ -86,10 +88,15 @@ public struct Exporter: Sendable {
     }
 
     /// The order tells nothing about the names of their nodes.
-    private static func gateways(in registry: Registry, isLinked: Bool) -> [ExportedService.Endpoint] {
+    private mutating func readGateways(in registry: Registry, isLinked: Bool) -> [ExportedService.Endpoint] {
         var all: [ExportedService.Endpoint] = []
+        self.unreadableGateways = []
         for row in registry.meshGateways() {
-            if case .closed = Self.entrance(of: row.service, in: registry, isLinked: isLinked) { continue }
+            guard let entrance = Self.entrance(of: row.service, in: registry, isLinked: isLinked) else {
+                self.unreadableGateways.append(row.service.id)
+                continue
+            }
+            if case .closed = entrance { continue }
             let far: ServiceHealth = row.translated(if: true)
             let own: TaggedServiceAddress? = row.service.taggedAddresses.first { $0.tag == PeerEntrance.tag }
             let hosts: [String] = [own?.address ?? "", far.service.address]
@@ -103,8 +110,10 @@ public struct Exporter: Sendable {
             ExportedService.gatewaysMax)
     }
 
-    private static func entrance(of gateway: ServiceInstance, in registry: Registry, isLinked: Bool) -> PeerEntrance {
+    /// Nil if the Proxy block can't be read.
+    private static func entrance(of gateway: ServiceInstance, in registry: Registry, isLinked: Bool) -> PeerEntrance? {
         let block: JSONValue? = try? JSONValue.parse(gateway.proxyJSON)
+        if case .none = block, !gateway.proxyJSON.isEmpty { return nil }
         let written: [String: JSONValue] = block?.fields["Config"]?.fields ?? [:]
         let bound: JSONValue? =
             ProxyConfig(written, of: .gateway, at: "").values[PeerEntrance.bindKey]

@@ -62,6 +62,8 @@ extension EntryChecks {
 
 extension UnusedSettings {
     mutating func mesh(_ fields: EntryFields) {
-        self.note(["PeerThroughMeshGateways"], of: fields.object("Peering"), at: "Peering.", "clusters can't be peered")
+        self.note(
+            ["PeerThroughMeshGateways"], of: fields.object("Peering"), at: "Peering.",
+            "servers of peers connect directly")
     }
 }
