@@ -68,6 +68,14 @@ public struct ConsulFederation: Sendable, Equatable, Codable {
         return "Serai in \(self.primary) has not confirmed a new copy. Run serai migrate status there, and try again"
     }
 
+    /// A primary that has finished first can't confirm that it has all revocations of this datacenter's Consul.
+    /// - Parameter reply: the primary's.
+    public func doubtAboutRevocations(_ reply: Reply?) -> String? {
+        guard reply?.standing?.phase == .finished else { return nil }
+        return "\(self.primary) has finished first, so it may have tokens that are revoked here. Compare both with "
+            + "serai datacenter accept -dry-run, repeat the revocations there, and add -leave-out"
+    }
+
     private func obstacle(at name: String, _ reply: Reply?) -> String? {
         guard let reply else {
             let joining: String = name == self.primary ? self.own : name

@@ -1,10 +1,13 @@
 import Certificates
 import ClusterAPI
 import ConsulImport
+import Logging
 import MeshCA
+import NIOPosix
 import Protocol
 import Registry
 import Replication
+import Units
 
 // The finish of one datacenter of a federation.
 extension Mirror {
@@ -33,6 +36,7 @@ extension Mirror {
                 "This would be lost, because \(primary) lacks it: \(listing(preview.removed.first)). "
                     + "Check Consul's replication and try again, or accept it with -leave-out")
         }
+        if !request.leavesOut, let doubt = federation.doubtAboutRevocations(replies[primary]) { found.append(doubt) }
         return found
     }
 
@@ -50,5 +54,22 @@ extension Mirror {
         var copy: LogCopy = .init()
         copy.commands = [DocumentStore.putting(finished.document)] + position
         try await self.propose(copy, record)
+    }
+
+    /// Ends the lineage before a restore at Consul reaches the mirror. So finished secondaries hold their copies.
+    func holdSecondariesAfterRollback(
+        from present: Registry, to wanted: Registry, _ stamp: CopyStamp, _ record: MigrationRecord
+    ) async throws {
+        // `demandSameCluster` reports an unreadable stamp.
+        guard present.lineage.value != nil, let last = try? CopyStamp.found(in: present) else { return }
+        let isFound: Bool = try await NIOThreadPool.singleton.runIfActive {
+            ConsulRollback.isFound(in: wanted, copy: present, index: last.consulIndex, now: SystemClock.wallTime())
+        }
+        guard isFound || stamp.consulIndex < last.consulIndex else { return }
+        var copy: LogCopy = .init()
+        copy.commands = [DocumentStore.deleting(Registry.copyKind, Lineage.name)]
+        try await self.propose(copy, record)
+        self.logger.warning(
+            "Consul's records have gone back: finished secondaries hold their copies until serai datacenter accept")
     }
 }

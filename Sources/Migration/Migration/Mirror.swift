@@ -307,6 +307,7 @@ final class Mirror: Sendable {
             let wanted: Registry = try rows(present)
             return (wanted, try stamp.added(to: RowCopy(from: present, to: wanted).copies, over: present))
         }
+        try await self.holdSecondariesAfterRollback(from: present, to: wanted, stamp, record)
         for (place, copy) in copies.enumerated() {
             if copies.count > 8 {
                 self.state.withLock { $0.activity = "writing the copy: \(100 * place / copies.count) %" }

@@ -190,6 +190,21 @@ def test_a_finished_secondary_writes_through_the_primarys_consul(world):
     eventually(lambda: world.far.servers[0].logged("has signed a new intermediate"))
 
 
+def test_a_restore_at_consul_brings_no_revoked_token_to_a_finished_secondary(world):
+    world.home.expect("Consul's records have gone back")
+    old, token = world.first.servers[0], world.first.token()
+    eventually(lambda: world.far.knows(token))
+    backup = old.ask("/v1/snapshot").body
+    old.delete(f"/v1/acl/token/{token.accessor}")
+    eventually(lambda: not world.far.knows(token))
+    assert old.ask("/v1/snapshot", "PUT", backup, timeout=30).ok
+    world.far.copy_is("held")
+    eventually(lambda: world.home.knows(token))
+    assert not world.far.knows(token)
+    world.there.serai("datacenter", "accept")
+    world.far.copy_is("current")
+
+
 def test_the_primary_finishes_and_nothing_is_lost(world):
     finish_under_writes(world, world.home)
     world.first.kill(world.first.servers[0])

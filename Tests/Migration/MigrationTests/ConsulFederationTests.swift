@@ -51,4 +51,10 @@ struct ConsulFederationTests {
         #expect(primary.obstaclesToFinish(["dc2": self.reply(.following, agents: 0)]).count == 1)
         #expect(primary.obstaclesToFinish(["dc2": self.reply(nil)]).isEmpty)
     }
+
+    @Test func aPrimaryThatHasFinishedFirstMayLackRevocations() {
+        let secondary: ConsulFederation = .init(own: "dc2", primary: "dc1", others: ["dc1"])
+        #expect(secondary.doubtAboutRevocations(self.reply(.finished)) != nil)
+        #expect(secondary.doubtAboutRevocations(self.reply(.following, agents: 0)) == nil)
+    }
 }

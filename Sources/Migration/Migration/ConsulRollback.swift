@@ -1,0 +1,24 @@
+import AccessPolicy
+import Registry
+
+/// Detects a restore at Consul. Its index goes on rising, but the restored records keep their old indexes.
+public enum ConsulRollback {
+    /// True if a global token, a policy or a role differs from the last copy, although Consul has not written it since.
+    /// - Parameters:
+    ///   - index: Consul's index at the last complete copy.
+    ///   - now: nanoseconds since 1970. Serai removes expired tokens by itself.
+    public static func isFound(in consul: Registry, copy: Registry, index: UInt64, now: UInt64) -> Bool {
+        for kind in [AccessToken.kind, StoredAccessPolicy.kind, AccessRole.kind] {
+            for document in consul.documents(kind).value where document.modifyIndex <= index {
+                let stored: Document? = copy.document(kind, namedExactly: document.name).value
+                if stored?.body == document.body { continue }
+                guard kind == AccessToken.kind else { return true }
+                guard let token = AccessToken(document), !token.isLocal, !token.isExpired(at: now) else { continue }
+                // The sealed secret also changes with the cluster's key.
+                guard let stored, let known = AccessToken(stored) else { return true }
+                if known.grants != token.grants || known.roles != token.roles { return true }
+            }
+        }
+        return false
+    }
+}

@@ -1,0 +1,40 @@
+import AccessPolicy
+import Migration
+import Registry
+import Testing
+
+struct ConsulRollbackTests {
+    private func token(at index: UInt64, _ edit: (inout AccessToken) -> Void = { _ in }) -> Document {
+        var token: AccessToken = .init()
+        token.id = "a"
+        edit(&token)
+        var document: Document = token.document
+        document.modifyIndex = index
+        return document
+    }
+
+    /// The last copy has Consul's index 10.
+    private func isFound(_ document: Document, over stored: Document?) -> Bool {
+        var (consul, copy): (Registry, Registry) = (.init(), .init())
+        consul.load(document)
+        if let stored { copy.load(stored) }
+        return ConsulRollback.isFound(in: consul, copy: copy, index: 10, now: 100)
+    }
+
+    @Test func anOldRecordThatReturnsIsARollback() {
+        let wider: Document = self.token(at: 5) { $0.roles = ["admin"] }
+        let policy: Document = .init(kind: StoredAccessPolicy.kind, name: "p", body: [1], modifyIndex: 5)
+        #expect(self.isFound(self.token(at: 10), over: nil))
+        #expect(self.isFound(wider, over: self.token(at: 900)))
+        #expect(self.isFound(policy, over: nil))
+        #expect(!self.isFound(policy, over: policy))
+    }
+
+    @Test func newLocalExpiredAndResealedTokensAreNoRollback() {
+        let local: Document = self.token(at: 5) { $0.isLocal = true }
+        let expired: Document = self.token(at: 5) { $0.expirationTime = 99 }
+        let resealed: Document = self.token(at: 5) { $0.sealedSecret = "other" }
+        for document in [self.token(at: 11), local, expired] { #expect(!self.isFound(document, over: nil)) }
+        #expect(!self.isFound(resealed, over: self.token(at: 900)))
+    }
+}
