@@ -155,6 +155,15 @@ def test_the_tab_key_reaches_each_control_in_sight_and_leaves_it_again(browser, 
         assert missed == [], path
 
 
+def test_the_address_of_an_unlinked_datacenter_opens_no_key_of_this_one(browser, node, editor):
+    page = Interface(browser, node, "now", editor)
+    page.visit("/ui/dc2/kv/config/color")
+    page.headline("No link to dc2")
+    assert not page.evaluate("!!document.querySelector('#value')")
+    page.click("Keys", "[data-page]")
+    page.headline("Keys")
+
+
 def test_keys_that_are_single_characters_can_be_turned_off_and_on(browser, node, reader):
     page = Interface(browser, node, "now", reader)
     page.headline("a is failing")

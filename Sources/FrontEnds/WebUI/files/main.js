@@ -62,6 +62,8 @@ const load = async name => { pages[name] ??= await scripts[name]() }
 /** Draws the page whose script has come. @param {AbortSignal} signal @param {number} position */
 function show(signal, position) {
   if (signal.aborted) return
+  // A change meant for another datacenter must not land here. Unknown addresses lead to "now".
+  if (place.datacenter !== datacenter && place.page !== 'now') return patch(main, h('h1', {}, `No link to ${place.datacenter}`))
   if (!pages[place.page]) {
     return patch(main, h('p', {}, 'This page could not be loaded. ', h('button', { type: 'button', onclick: () => location.reload() }, 'Try again')))
   }
