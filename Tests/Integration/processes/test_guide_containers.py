@@ -1,4 +1,4 @@
-# takes: 20 s
+# takes: 30 s
 # root: each node has a machine of its own, and is process 1 there
 """The arguments in docs/guides/containers.md start servers and a client agent, each as process 1.
 
@@ -20,6 +20,8 @@ from harness.machines import Machines
 
 PAGE = pages.read("docs/guides/containers.md")
 ENTRYPOINT = json.loads(re.search(r'"Entrypoint": (\[.*\])', (ROOT / "packaging/parts/image.py").read_text())[1])
+#: An earlier release's manual gave these arguments to a StatefulSet. They must keep working.
+RELEASED = ["-server", "-bootstrap-expect=3", "-bind=$(POD_IP)", "-retry-join=serai", "-join-token-file=/join/token"]
 
 
 def contain(node, arguments):
@@ -43,7 +45,7 @@ def stop(node):
     assert node.process.child.wait(60) == 0
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def cluster(tmp_path_factory):
     made = Machines(tmp_path_factory.mktemp("cluster"), OPEN.sized(servers=3, agents=1))
     hosts = made.folder / "hosts"
@@ -60,6 +62,7 @@ def cluster(tmp_path_factory):
     shutil.copy(made.folder / "keys/agent.token", agent.data / "join.token")
     with made:
         yield made
+    run("umount", "/etc/hosts")
 
 
 def test_a_client_agent_keeps_its_services_during_a_restart(cluster):
@@ -80,3 +83,24 @@ def test_the_servers_start_again_without_the_token(cluster):
         stop(server)
     cluster.start()
     eventually(lambda: cluster.agent().ask("/v1/kv/colour?raw").text == "blue")
+
+
+def test_the_released_stateful_set_starts_again_without_its_secret(tmp_path):
+    made = Machines(tmp_path, OPEN.sized(servers=3, agents=0))
+    hosts, secret = made.folder / "hosts", made.folder / "secret"
+    # The name of the headless Service leads to all pods.
+    hosts.write_text("127.0.0.1 localhost\n" + "".join(f"{server.host} serai\n" for server in made.servers))
+    run("mount", "--bind", hosts, "/etc/hosts")
+    shutil.copy(made.folder / "keys/server.token", secret)
+    secret.chmod(0o440)
+    for server in made.servers:
+        words = [word.replace("$(POD_IP)", server.host).replace("/join/token", str(secret)) for word in RELEASED]
+        contain(server, words)
+    with made:
+        made.servers[0].put("/v1/kv/colour", "blue")
+        secret.unlink()
+        for server in made.servers:
+            stop(server)
+        made.start()
+        eventually(lambda: made.servers[1].ask("/v1/kv/colour?raw").text == "blue")
+    run("umount", "/etc/hosts")
