@@ -464,7 +464,8 @@ let modules: [Module] = [
     Module(
         path: "Kubernetes/KubeCommands",
         imports: [
-            "APIClient", "Files", "KubeClient", "KubeController", "KubeMapping", "KubeSidecar", "Terminal", "Units",
+            "APIClient", "Agent", "Files", "KubeClient", "KubeController", "KubeMapping", "KubeSidecar", "Terminal",
+            "Units",
         ], products: [nioCore, logging, arguments], tested: false, optimized: false),
     Module(
         path: "Program/serai",

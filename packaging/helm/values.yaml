@@ -32,7 +32,7 @@ servers:
   config: {}
 
 agents:
-  # Each node keeps its agent's identity and registrations below this folder.
+  # Each node keeps its agent's identity and registrations below this directory.
   hostPath: /var/lib/serai-kubernetes
   # How many agents restart at once: a number, or a share such as 10%.
   maxUnavailable: 1

@@ -1,6 +1,7 @@
 import APIClient
 import JSON
 import KubeMapping
+import Logging
 import NIOCore
 import Units
 
@@ -17,18 +18,25 @@ public actor AccountLogin: AgentAPI {
     private let method: String
     private let tokenFile: String
     private let meta: [String: String]
+    private let logger: Logger
+    private var renewing: Outage
     private var current: Token?
     private var pending: Task<Token, any Error>?
 
     /// - Parameters:
     ///   - agent: the host of an agent's HTTPS, with a port unless that is 8501.
     ///   - meta: tells the operator whose token it is.
-    public init(agent: String, caFile: String, method: String, tokenFile: String, meta: [String: String] = [:]) {
+    public init(
+        agent: String, caFile: String, method: String, tokenFile: String, meta: [String: String] = [:],
+        logger: Logger = Logger(label: "login")
+    ) {
         let base: String = "https://" + agent + (agent.contains(":") && !agent.hasSuffix("]") ? "" : ":8501")
         self.agent = Trusting(caFile: caFile) { tls in APIClient(base: base) { tls } }
         self.method = method
         self.tokenFile = tokenFile
         self.meta = meta
+        self.logger = logger
+        self.renewing = Outage("renewing the token", logger: logger)
     }
 
     /// The secret of the present token. It changes with a renewal, which only a call brings about.
@@ -63,10 +71,17 @@ public actor AccountLogin: AgentAPI {
 
     /// Deletes the present token. If that fails, the token expires.
     public func logOut() async {
-        guard let token = self.current, var client = try? await self.agent.client() else { return }
+        guard let token = self.current else { return }
         self.current = nil
-        client.token = token.secret
-        _ = try? await client.send(.POST, "/v1/acl/logout", timeout: .seconds(2))
+        do {
+            var client: APIClient = try await self.agent.client()
+            client.token = token.secret
+            let reply: AgentReply = try await client.send(.POST, "/v1/acl/logout", timeout: .seconds(2))
+            if reply.refusal?.cause != .aclNotFound { try reply.demandSuccess(mostBytes: 1024) }
+        } catch {
+            self.logger.warning(
+                "the logout has failed, so the token stays until it expires", metadata: ["reason": "\(error)"])
+        }
     }
 
     /// Without servers, the present token serves until it expires.
@@ -75,8 +90,10 @@ public actor AccountLogin: AgentAPI {
         let token: Token
         do {
             token = try await self.logIn()
+            self.renewing.end()
         } catch {
             guard let current, .now < current.expiry else { throw error }
+            self.renewing.note(error)
             token = Token(secret: current.secret, renewal: .now + .seconds(5), expiry: current.expiry)
         }
         self.current = token

@@ -1,4 +1,5 @@
 import APIClient
+import Agent
 import ArgumentParser
 import KubeClient
 import KubeController
@@ -52,7 +53,7 @@ struct AccessCommand: AsyncParsableCommand {
         let plan = AccessPlan(
             clusterName: self.clusterName, namespace: self.releaseNamespace, grants: try NameGrants(json: self.names),
             syncs: self.syncs)
-        let logger = Logger(label: "access") { StreamLogHandler.standardError(label: $0) }
+        let logger: Logger = LogText.logger(label: "access")
         let access = ChartAccess(
             plan, logins: ChartAccess.Logins(jwksURL: self.jwksURL, jwksCA: self.jwksCA, lifetime: lifetime),
             kube: try KubeClient(), serai: try self.api.client(), logger: logger)

@@ -1,3 +1,4 @@
+import Agent
 import ArgumentParser
 import FoundationEssentials
 import KubeClient
@@ -52,14 +53,14 @@ struct ControllerCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard self.sync != .off || self.mesh != .off else { throw CommandFailure("Set -sync, -mesh or both") }
-        let logger = Logger(label: "controller") { StreamLogHandler.standardError(label: $0) }
+        let logger: Logger = LogText.logger(label: "controller")
         let grants = try NameGrants(json: self.names)
         let kube = try KubeClient()
         let pod: String = ProcessInfo.processInfo.environment["HOSTNAME"] ?? UUID().uuidString
         let login = AccountLogin(
             agent: self.agent, caFile: self.caFile,
             method: AccessPlan.syncMethod(of: self.clusterName), tokenFile: self.tokenFile,
-            meta: ["pod": "\(self.namespace)/\(pod)"])
+            meta: ["pod": "\(self.namespace)/\(pod)"], logger: logger)
         let settings = CatalogSync.Settings(
             clusterName: self.clusterName, namespace: self.namespace, identity: pod, grants: grants,
             syncsByDefault: self.sync == .all, nodeTTL: try Self.duration(self.nodeTTL, "node-ttl", "1s", "24h"))

@@ -1,3 +1,4 @@
+import Agent
 import ArgumentParser
 import KubeClient
 import KubeController
@@ -14,7 +15,7 @@ struct KeysCommand: AsyncParsableCommand {
     var externalCA: String?
 
     func run() async throws {
-        let logger = Logger(label: "keys") { StreamLogHandler.standardError(label: $0) }
+        let logger: Logger = LogText.logger(label: "keys")
         let keys = ChartKeys(namespace: self.namespace, kube: try KubeClient(), logger: logger)
         try await keys.create(externalCA: self.externalCA)
     }

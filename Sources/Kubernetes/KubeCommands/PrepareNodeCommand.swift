@@ -9,12 +9,12 @@ struct PrepareNodeCommand: AsyncParsableCommand {
 
     private static let user: UInt32 = 8300
 
-    @Option(name: .customLong("folder"), help: .init("The data directory.", valueName: "directory"))
-    var folder: String
+    @Option(name: .customLong("directory"), help: .init("The data directory.", valueName: "directory"))
+    var directory: String
 
     func run() async throws {
-        guard mkdir(self.folder, 0o700) == 0 || errno == EEXIST else { throw FileFailure("mkdir", self.folder) }
-        guard lchown(self.folder, Self.user, Self.user) == 0 else { throw FileFailure("chown", self.folder) }
-        try Folder.synchronize(parentOf: self.folder)
+        guard mkdir(self.directory, 0o700) == 0 || errno == EEXIST else { throw FileFailure("mkdir", self.directory) }
+        guard lchown(self.directory, Self.user, Self.user) == 0 else { throw FileFailure("chown", self.directory) }
+        try Folder.synchronize(parentOf: self.directory)
     }
 }

@@ -10,12 +10,12 @@ struct PreparePodCommand: AsyncParsableCommand {
             The webhook adds this command to a pod. Only a pod in transparent mode is redirected. That needs nftables and \
             CAP_NET_ADMIN.
             """)
-    @Option(name: .customLong("to"), help: .init("The folder for the copy.", valueName: "folder"))
-    var folder: String
+    @Option(name: .customLong("to"), help: .init("The directory for the copy.", valueName: "directory"))
+    var directory: String
 
     func run() async throws {
         do {
-            try await MeshedPod(environment: ProcessInfo.processInfo.environment).prepare(self.folder)
+            try await MeshedPod(environment: ProcessInfo.processInfo.environment).prepare(self.directory)
         } catch {
             throw (error as? CommandFailure) ?? CommandFailure("Error! \(error)")
         }

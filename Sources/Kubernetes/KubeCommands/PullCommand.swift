@@ -1,3 +1,4 @@
+import Agent
 import ArgumentParser
 import KubeClient
 import KubeController
@@ -14,7 +15,7 @@ struct PullCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard let namespace else { return try await Task.sleep(for: .seconds(3600)) }
-        let logger = Logger(label: "pull") { StreamLogHandler.standardError(label: $0) }
+        let logger: Logger = LogText.logger(label: "pull")
         try await ImagePull(namespace: namespace, kube: try KubeClient(), logger: logger).wait()
     }
 }

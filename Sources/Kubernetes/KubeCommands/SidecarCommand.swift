@@ -1,3 +1,4 @@
+import Agent
 import ArgumentParser
 import FoundationEssentials
 import KubeSidecar
@@ -14,7 +15,7 @@ struct SidecarCommand: AsyncParsableCommand {
         // Both default to the number of the node's cores, and must be set before their first use.
         NIOSingletons.groupLoopCountSuggestion = 1
         NIOSingletons.blockingPoolThreadCountSuggestion = 1
-        let logger = Logger(label: "sidecar") { StreamLogHandler.standardError(label: $0) }
+        let logger: Logger = LogText.logger(label: "sidecar")
         do {
             let sidecar = Sidecar(of: try MeshedPod(environment: ProcessInfo.processInfo.environment), logger: logger)
             let running: Task<Void, any Error> = Task { try await sidecar.run() }

@@ -22,7 +22,7 @@ public final class AgentRelay: Sendable {
     /// - Parameter agent: is asked for each call.
     public init(agent: @escaping @Sendable () async throws -> GRPCClient) { self.agent = agent }
 
-    /// Whoever reaches the server acts with the pod's token.
+    /// Each client of the server acts with the pod's token.
     public func server(logger: Logger) -> GRPCServer {
         let handler: GRPCServer.Handler = { call throws(GRPCError) in try await self.serve(call) }
         var handlers: [String: GRPCServer.Handler] = [:]

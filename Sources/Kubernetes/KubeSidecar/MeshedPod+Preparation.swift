@@ -3,10 +3,10 @@ import Glibc
 import MeshCommands
 
 extension MeshedPod {
-    /// Copies this program to `folder`, and redirects the connections of a transparent pod. A second call replaces both.
-    public func prepare(_ folder: String) async throws {
-        try Self.copy("/proc/self/exe", to: folder + "/serai")
-        try await self.redirection?.apply(via: folder + "/redirection.nft")
+    /// Copies this program to `directory`, and redirects the connections of a transparent pod. A second call replaces both.
+    public func prepare(_ directory: String) async throws {
+        try Self.copy("/proc/self/exe", to: directory + "/serai")
+        try await self.redirection?.apply(via: directory + "/redirection.nft")
     }
 
     /// An earlier copy may be running, so the new one gets its name only at the end.

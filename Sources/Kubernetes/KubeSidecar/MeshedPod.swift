@@ -3,7 +3,7 @@ import KubeMapping
 import MeshCommands
 import Units
 
-/// Why a step of the sidecar has failed.
+/// The failure of a step of the sidecar.
 public struct SidecarFailure: Error, CustomStringConvertible {
     public let description: String
 

@@ -30,15 +30,19 @@ public final class PodRegistration: Sendable {
     /// Runs until it is cancelled. One request always waits at the agent, so an agent that vanishes in silence is noticed.
     /// - Parameter reconnect: gets the token when it is new, and when an agent answers again. Streams from before may be dead.
     ///   They are left alone during an outage, because only DNS may have failed.
-    public func keep(reconnect: @Sendable (String) -> Void) async {
+    /// - Returns: nil after a cancellation. A failure means that the pod has lost its token, and that the servers refuse a
+    ///   new one. Envoy must then end, because it learns of no more intentions.
+    public func keep(reconnect: @Sendable (String) -> Void) async -> SidecarFailure? {
         var outage = Outage("registering the pod at its agent", logger: self.logger)
         var announced: String?
         var registered: String?
         var hash: String = ""
         var losses: Int = 0
         while !Task.isCancelled {
+            var hasToken: Bool = false
             do {
                 let token: String = try await self.token()
+                hasToken = true
                 if token != registered {
                     try await self.register()
                     (registered, hash) = (token, "")
@@ -58,10 +62,21 @@ public final class PodRegistration: Sendable {
                 outage.end()
                 try await Task.sleep(for: .milliseconds(100))
             } catch {
+                if !hasToken, self.hasSucceeded, Self.isRefusedLogin(error) {
+                    return SidecarFailure("The proxy stops, because the pod may no longer log in. \(error)")
+                }
                 (announced, hash) = (nil, "")
                 await outage.pause(after: error)
             }
         }
+        return nil
+    }
+
+    /// True if the servers have verified the pod's account, and no binding rule admits it.
+    /// A missing auth method gives 403 too. But empty servers that await a restore must not stop all proxies.
+    private static func isRefusedLogin(_ error: any Error) -> Bool {
+        guard let refusal: AgentRefusal = (error as? APIClientError)?.refusal else { return false }
+        return refusal.cause == .permissionDenied
     }
 
     private func register() async throws {

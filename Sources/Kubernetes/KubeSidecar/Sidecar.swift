@@ -31,7 +31,7 @@ public final class Sidecar: Sendable {
     public init(of pod: MeshedPod, logger: Logger) {
         let login = AccountLogin(
             agent: pod.plan.agent, caFile: SidecarPlan.caFile, method: pod.plan.authMethod,
-            tokenFile: SidecarPlan.accountTokenFile, meta: ["pod": "\(pod.namespace)/\(pod.name)"])
+            tokenFile: SidecarPlan.accountTokenFile, meta: ["pod": "\(pod.namespace)/\(pod.name)"], logger: logger)
         let agent = Trusting<GRPCClient>(caFile: SidecarPlan.caFile) { try Sidecar.client(of: pod.agentHost, $0) }
         self.pod = pod
         self.logger = logger
@@ -51,7 +51,8 @@ public final class Sidecar: Sendable {
             group: MultiThreadedEventLoopGroup.singleton)
     }
 
-    /// Runs until it is cancelled, and then ends within 5 s. Throws if Envoy ends before, so that the kubelet starts both again.
+    /// Runs until it is cancelled, and then ends within 5 s. Throws if Envoy ends before, or if the pod may no longer
+    /// log in. The kubelet then starts the container again.
     public func run() async throws {
         let relay: GRPCServer = self.relay.server(logger: self.logger)
         try await relay.listen(
@@ -64,7 +65,7 @@ public final class Sidecar: Sendable {
             port: SidecarPlan.statusPort, limits: limits, logger: self.logger, handler: { await self.answer($0) })
         let result: Result<Void, any Error>? = await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await status.run() }
-            group.addTask { await self.stayRegistered() }
+            group.addTask { try await self.stayRegistered() }
             group.addTask { try await self.superviseEnvoy() }
             group.addTask { try await Self.collectOrphans() }
             defer { group.cancelAll() }
@@ -74,8 +75,10 @@ public final class Sidecar: Sendable {
         if !Task.isCancelled { try result?.get() }
     }
 
-    private func stayRegistered() async {
-        await self.registration.keep { self.relay.reconnect(with: $0) }
+    private func stayRegistered() async throws {
+        let failure: SidecarFailure? = await self.registration.keep { self.relay.reconnect(with: $0) }
+        // The pod has no token to deregister with. It turns unready, so its agent makes the check critical.
+        if let failure { throw failure }
         // This task is cancelled, and could send nothing.
         let leaving: Task<Void, Never> = Task {
             await self.registration.remove()

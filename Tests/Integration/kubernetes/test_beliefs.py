@@ -1,4 +1,4 @@
-"""What our client believes of the API server. No Serai runs here."""
+"""Our client's assumptions about the API server. No Serai runs here."""
 
 import threading
 import time

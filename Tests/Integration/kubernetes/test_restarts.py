@@ -208,8 +208,17 @@ def test_the_data_outlasts_a(vm, event):
     vm.call(key, "PUT", "x")
     releases.INSTALLED.unlink()
     if event == "reinstallation":
-        releases.shell("helm uninstall serai -n serai --wait --cascade foreground")
+        copy = kube.path("configmaps", kube.namespace("apps"), "serai-ca")
+        eventually(lambda: kube.ask(copy).ok, seconds=70)
+        output = releases.shell("helm uninstall serai -n serai --wait --cascade foreground")
+        missed = App("missed").start().pod()
+        kube.call(copy, "PATCH", {"data": {"ca.pem": "damaged"}})
         releases.install()
+        assert "annotated-pods-get-no-sidecar" in output
+        eventually(lambda: kube.events("apps", missed.name), lambda text: "no sidecar" in text, seconds=20)
+        log = "".join(kube.log(pod, "serai") for pod in kube.living("serai", COMPONENT + "controller"))
+        assert re.search(rf"Z \[WARN\]  controller: .*no sidecar.* pod=apps/{missed.name}", log), log
+        assert "apps/serai-ca had a damaged certificate" in log
     else:
         kube.kubectl("-n", "serai", "delete", "pods", "--all", "--now")
     releases.wait()

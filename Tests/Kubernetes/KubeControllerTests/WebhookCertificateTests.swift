@@ -58,4 +58,17 @@ import Units
         replica.note(bundles: [""], now: now + 20)
         #expect(!replica.isReady(now: now + 20))
     }
+
+    @Test func aDamagedSecretIsNoticedAndReplaced() throws {
+        let now: Int64 = 1_800_000_000
+        let whole: Secret = try self.fresh.renewed(Secret(""), now: now)
+        #expect(!WebhookCertificates.isDamaged(Secret("")))
+        #expect(!WebhookCertificates.isDamaged(whole))
+        let stray: String = PEM(label: "CERTIFICATE", bytes: [1, 2, 3]).text
+        for text: String in ["damaged", String(whole.exposed.dropLast(60)), whole.exposed + stray] {
+            let next: Secret = try self.fresh.renewed(Secret(text), now: now)
+            #expect(WebhookCertificates.isDamaged(Secret(text)))
+            #expect(!WebhookCertificates.isDamaged(next))
+        }
+    }
 }

@@ -190,4 +190,14 @@ import Units
             }
         }
     }
+
+    @Test func onlyALivingPodThatAsksForASidecarLacksOne() throws {
+        let bare: JSONValue = try self.pod([:])
+        let declining: JSONValue = try self.pod(["connect-inject": "false"])
+        let spec: JSONValue = try JSONValue.parse(#"{"initContainers": [{"name": "serai-proxy"}]}"#)
+        let meshed: JSONValue = try self.pod([:], spec: spec)
+        let ended = JSONValue(["metadata": bare["metadata"], "status": JSONValue(texts: ["phase": "Succeeded"])])
+        #expect(PodReview.lacksSidecar(bare))
+        for pod: JSONValue in [declining, meshed, ended, JSONValue.null] { #expect(!PodReview.lacksSidecar(pod)) }
+    }
 }

@@ -153,7 +153,7 @@ import Units
         world.register(Self.pod(1, .ready))
         let steps: [(name: String, restarts: Bool, status: String)] = [
             ("db", false, "passing"), ("web", false, "passing"), ("db", false, "critical"), ("db", true, "critical"),
-            ("web", false, "passing"),
+            ("web", false, "passing"), ("web", true, "passing"), ("db", true, "critical"),
         ]
         for step in steps {
             if step.restarts { (world.core, world.isWatching, world.running) = (NodePods(), false, []) }
@@ -163,6 +163,30 @@ import Units
             #expect(world.checks.map(\.status) == [step.status])
             #expect(verifies == (step.name == "db"))
         }
+    }
+
+    @Test(arguments: [true, false])
+    func aPodWaitsOnlyThreeMinutesForItsGrant(grantsAreKnown: Bool) {
+        var world: World = .init()
+        world.pods = [Self.pod(1, .ready)]
+        world.register(Self.pod(1, .ready))
+        if grantsAreKnown { world.core.grants = NameGrants() }
+        world.settle()
+        world.decide(after: .seconds(180))
+        world.settle()
+        #expect(world.checks[0].status == (grantsAreKnown ? "critical" : "passing"))
+    }
+
+    @Test func aCheckStaysAsItWasRegisteredUntilThePodIsReady() {
+        var world: World = .init()
+        world.register(Self.pod(1, .unready))
+        var outputs: [String] = []
+        for stage in [NodePod.Stage.unready, .ready, .unready] {
+            (world.pods, world.isWatching) = ([Self.pod(1, stage)], false)
+            world.settle()
+            outputs.append(world.checks[0].output)
+        }
+        #expect(outputs == ["", "The pod is ready", "The pod is not ready"])
     }
 
     @Test func aRowWithoutAPortOrWithAnotherNameThanItsAccountGetsNoCalls() {

@@ -1,3 +1,4 @@
+import APIClient
 import JSON
 import KubeMapping
 import KubeSidecar
@@ -38,7 +39,7 @@ import Testing
             return (stored.value == nil ? 404 : 200, "")
         }
         let registration = PodRegistration(of: try pod(), at: agent, logger: quiet) { token.value }
-        let keeping: Task<Void, Never> = Task { await registration.keep { announced.value.append($0) } }
+        let keeping: Task<Void, Never> = Task { _ = await registration.keep { announced.value.append($0) } }
         try await eventually("it registers") { announced.value == ["one"] }
         token.value = "two"
         try await eventually("it uses the new token") { stored.value == "two" && announced.value.count == 2 }
@@ -50,6 +51,24 @@ import Testing
         await keeping.value
         await registration.remove()
         #expect(stored.value == nil)
+    }
+
+    @Test func onlyARefusedLoginEndsAPodThatHasServed() async throws {
+        // The first refusal comes before Envoy's start. The second is about a missing auth method.
+        let statuses = Shared<[Int]>([403, 200, 500, 429, 200, 403, 403])
+        let agent = ScriptedAPI { _ in (200, "") }
+        let registration = PodRegistration(of: try pod(), at: agent, logger: quiet) { () throws -> String in
+            let status: Int = statuses.value.first ?? 403
+            statuses.value = Array(statuses.value.dropFirst())
+            if status == 200 { return "one" }
+            let text: String = statuses.value.count == 1 ? "ACL not found: auth method" : "Permission denied"
+            throw APIClientError.refused(AgentRefusal(status: status, text: text), failing: nil)
+        }
+        let failure = Shared<SidecarFailure?>(nil)
+        let keeping: Task<Void, Never> = Task { failure.value = await registration.keep { _ in } }
+        defer { keeping.cancel() }
+        try await eventually("it ends") { failure.value != nil }
+        #expect(statuses.value.isEmpty)
     }
 
     @Test func envoyIsNotReadyWithoutItsCertificatesOrListeners() async throws {

@@ -73,7 +73,14 @@ struct RedirectionTests {
         #expect(otherPort == [plain, plain, plain, plain])
         let replaced: [String] = try chains(after: "extra later")
         #expect(replaced == ["later", plain, plain, plain])
+        let withPort: String = #"{"DestinationServiceName":"api","LocalServicePort":80}"#
         let steps: [(String, String)] = [
+            // An address that is new to the agent leads to a critical instance only if that has served.
+            ("owned api old critical \(withPort)", "later"), ("extra api@old", plain), ("extra", plain),
+            ("owned api old passing \(withPort)", plain), ("owned api old critical \(withPort)", plain),
+            ("extra api@old", "api"), ("extra", plain), ("owned api old critical", plain), ("extra api@old", plain),
+            ("remove-node old", plain),
+            // A known address outlasts the health of its instances.
             ("extra api@shop", plain), ("owned api shop critical", plain), ("owned api shop passing", "api"),
             ("owned api shop critical", "api"), ("remove-node shop", plain), ("owned api shop critical", plain),
             (#"entry {"Kind":"service-resolver","Name":"api","Failover":{"*":{"Service":"later"}}}"#, "api"),

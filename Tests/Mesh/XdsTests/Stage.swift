@@ -96,11 +96,12 @@ final class Stage {
             (command.register.node.name, command.register.node.address) = (words[2], words[3])
             command.register.service = Self.row("\(words[1])-1", words[0], words[1], [])
             if words.count > 4 { command.register.service.proxyJson = Data(words[4].utf8) }
-        // `owned SERVICE OWNER STATUS` is a sidecar on the node OWNER.
+        // `owned SERVICE OWNER STATUS [PROXY-JSON]` is a sidecar on the node OWNER.
         case "owned":
             (command.register.node.name, command.register.node.address) = (words[1], "10.0.0.9")
             command.register.service = Self.row("owned", "sidecar", words[0], [])
             command.register.service.meta = ["owner": words[1]]
+            if words.count > 3 { command.register.service.proxyJson = Data(words[3].utf8) }
             var check = LogCheck()
             (check.id, check.name, check.serviceID, check.status) = ("ready", "ready", "owned", words[2])
             command.register.checks = [check]

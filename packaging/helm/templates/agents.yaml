@@ -86,11 +86,11 @@ spec:
       tolerations: [{operator: Exists}]
       {{- include "serai.pod" . | nindent 6 }}
       initContainers:
-        # Each cluster has its own folder, so an installation with new keys does not meet old certificates.
+        # Each cluster has its own directory, so an installation with new keys does not meet old certificates.
         - name: prepare
           image: {{ include "serai.image" . | quote }}
           imagePullPolicy: {{ .Values.imagePullPolicy }}
-          command: [serai, kubernetes, prepare-node, -folder=/host/$(CLUSTER_ID)]
+          command: [serai, kubernetes, prepare-node, -directory=/host/$(CLUSTER_ID)]
           workingDir: /
           env: [{name: CLUSTER_ID, valueFrom: {configMapKeyRef: {name: serai-ca, key: cluster-id}}}]
           securityContext:

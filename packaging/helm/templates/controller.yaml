@@ -11,17 +11,18 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: serai-controller}
 rules:
+  - {apiGroups: [""], resources: [events], verbs: [create]}
   {{- if $sync.enabled }}
   - {apiGroups: [""], resources: [services, pods, nodes], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
   - {apiGroups: [""], resources: [namespaces], resourceNames: [kube-system], verbs: [get]}
-  - {apiGroups: [""], resources: [events], verbs: [create]}
   {{- end }}
   {{- if $mesh.enabled }}
   - apiGroups: [admissionregistration.k8s.io]
     resources: [mutatingwebhookconfigurations]
     resourceNames: [serai]
     verbs: [get, list, watch, update]
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [serai-ca], verbs: [get, update]}
   {{- end }}

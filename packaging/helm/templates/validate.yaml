@@ -1,5 +1,5 @@
 {{- /* A wrong key in `config` stops Helm, before it stops a server or an agent. */}}
-{{- range $role := list "server" "agent" }}
+{{- range $role := empty .Values.externalServers.addresses | ternary (list "server" "agent") (list "agent") }}
 {{- with (get $.Values (print $role "s")).config }}
 ---
 apiVersion: batch/v1

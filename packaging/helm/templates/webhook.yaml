@@ -7,6 +7,16 @@ kind: Secret
 metadata: {name: serai-webhook, namespace: {{ $namespace }}}
 type: Opaque
 ---
+# `helm uninstall` prints no notes, but it names the objects that it keeps. A hook's Job could block it.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: without-{{ .Release.Name }}-annotated-pods-get-no-sidecar
+  namespace: {{ $namespace }}
+  annotations: {helm.sh/resource-policy: keep}
+data:
+  warning: While the chart is not installed, a pod with connect-inject starts without a sidecar, and accepts all callers.
+---
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,7 +1,7 @@
 import JSON
 import KubeMapping
 
-/// What the service accounts of one Kubernetes get by a login.
+/// The permissions that the service accounts of one Kubernetes get by a login.
 public struct AccessPlan: Sendable {
     public struct Rule: Sendable, Equatable {
         public let method: String

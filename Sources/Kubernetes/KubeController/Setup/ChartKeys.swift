@@ -93,12 +93,20 @@ public struct ChartKeys: Sendable {
 
     // MARK: - The CA
 
+    private func readAuthority() async throws -> Stored {
+        let stored: Stored = try await self.read(.configmaps, "serai-ca")
+        if stored.version != nil, AuthorityCopies.isDamaged(stored.data["ca.pem"] ?? "") {
+            self.logger.warning("the ConfigMap serai-ca has a damaged certificate, which is replaced")
+        }
+        return stored
+    }
+
     private func publish(authorityOf token: JoinToken) async throws {
         guard let secret = token.clusterSecret else {
             throw SetupFailure("The Secret serai-keys has an agent's join token, but needs a server's")
         }
         let fresh = try Certificate(der: CertificateAuthority(secret).certificateDER)
-        let stored: Stored = try await self.read(.configmaps, "serai-ca")
+        let stored: Stored = try await self.readAuthority()
         // Two certificates of one CA may differ in their signatures.
         let old: Certificate? = try? Certificate(der: PEM(stored.data["ca.pem"] ?? "").bytes)
         let kept: Certificate = old.flatMap { $0.content == fresh.content ? $0 : nil } ?? fresh
@@ -113,9 +121,9 @@ public struct ChartKeys: Sendable {
         } catch {
             throw SetupFailure("externalServers.ca can't be used: \(error)")
         }
-        // The id names a folder on each node.
+        // The id names a directory on each node.
         guard UUID(uuidString: id) != nil else { throw SetupFailure("externalServers.ca has no cluster's id") }
-        try await self.write(["ca.pem": pem, "cluster-id": id], to: self.read(.configmaps, "serai-ca"))
+        try await self.write(["ca.pem": pem, "cluster-id": id], to: self.readAuthority())
     }
 
     // MARK: - Secrets and ConfigMaps

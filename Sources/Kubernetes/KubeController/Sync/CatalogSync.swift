@@ -164,9 +164,10 @@ public actor CatalogSync {
     private func lead() async {
         await self.identifyCluster()
         let (lease, node): (SyncLease, SyncNode) = (self.lease, self.node)
+        let contact = CatalogContact(logger: self.logger, probe: { try await node.probe() })
         while !Task.isCancelled {
             // A replica shows its token only to its own node's agent. Without that agent, the other replica must write.
-            await node.wait(untilReachable: true)
+            await contact.wait(untilReachable: true)
             if await lease.acquire() {
                 self.logger.info("this replica syncs Services", metadata: ["node": "\(node.name)"])
                 await withTaskGroup(of: Void.self) { group in
@@ -174,7 +175,7 @@ public actor CatalogSync {
                     group.addTask { await self.repair() }
                     group.addTask { await self.tellProblems() }
                     group.addTask { await lease.hold() }
-                    group.addTask { await node.wait(untilReachable: false) }
+                    group.addTask { await contact.wait(untilReachable: false) }
                     await group.next()
                     group.cancelAll()
                 }

@@ -79,12 +79,8 @@ struct SyncNode: Sendable {
         return try JSONValue.parse(reply.body).elements.filter { $0["Name"].text == "registration" }
     }
 
-    /// Returns when the catalog's responses begin or end. `renew` reports the reason of a failure.
-    func wait(untilReachable wanted: Bool) async {
-        repeat {
-            if ((try? await self.sessions()) != nil) == wanted { return }
-        } while (try? await Task.sleep(for: .seconds(1))) != nil
-    }
+    /// Throws if the catalog does not respond.
+    func probe() async throws { _ = try await self.sessions() }
 
     /// Creates or repairs the node.
     /// - Parameter problems: nil keeps those that the node has.

@@ -3,13 +3,14 @@ import KubeClient
 import KubeMapping
 import Logging
 import NIOCore
+import NIOSSL
 
 /// Keeps the cluster's CA in each namespace of the mesh. A pod can mount only the ConfigMaps of its own namespace.
 struct AuthorityCopies: Sendable {
     private struct NoCertificate: Error, CustomStringConvertible {
         let file: String
 
-        var description: String { "\(self.file) has no certificate" }
+        var description: String { "\(self.file) has no valid certificate. `helm upgrade` repairs serai-ca" }
     }
 
     let settings: Webhook.Settings
@@ -40,9 +41,15 @@ struct AuthorityCopies: Sendable {
         }
     }
 
+    static func isDamaged(_ pem: String) -> Bool {
+        guard pem.contains("-----END CERTIFICATE-----") else { return true }
+        let certificates: [NIOSSLCertificate] = (try? NIOSSLCertificate.fromPEMBytes(Array(pem.utf8))) ?? []
+        return certificates.isEmpty
+    }
+
     func read() async throws -> String {
         let text: String = try await MountedFile.read(self.settings.caFile)
-        guard text.contains("-----END CERTIFICATE-----") else { throw NoCertificate(file: self.settings.caFile) }
+        guard !Self.isDamaged(text) else { throw NoCertificate(file: self.settings.caFile) }
         return text + "\n"
     }
 
@@ -65,6 +72,12 @@ struct AuthorityCopies: Sendable {
                 try await self.kube.create(collection, new, timeout: .seconds(2))
             } else {
                 try await self.kube.replace(path, Manifest.setting("data", to: data, in: old), timeout: .seconds(2))
+                let name: String = "\(namespace)/\(InjectionSettings.caConfigMap)"
+                if Self.isDamaged(old["data"][InjectionSettings.caKey].text ?? "") {
+                    self.logger.warning("the ConfigMap \(name) had a damaged certificate, which was replaced")
+                } else {
+                    self.logger.info("the ConfigMap \(name) had another CA, which was replaced")
+                }
             }
         } catch {
             // Another writer was faster, or the namespace does not exist yet.

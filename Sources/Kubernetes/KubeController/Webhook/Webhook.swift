@@ -29,6 +29,7 @@ public struct Webhook: Sendable {
     private let settings: Settings
     private let trust: WebhookTrust
     private let copies: AuthorityCopies
+    private let missed: MissedPods
     private let logger: Logger
 
     public init(_ settings: Settings, kube: KubeClient, logger: Logger) {
@@ -36,6 +37,7 @@ public struct Webhook: Sendable {
         self.settings = settings
         self.trust = WebhookTrust(namespace: settings.namespace, lifetime: lifetime, kube: kube, logger: logger)
         self.copies = AuthorityCopies(settings: settings, kube: kube, logger: logger)
+        self.missed = MissedPods(kube: kube, logger: logger)
         self.logger = logger
     }
 
@@ -51,8 +53,15 @@ public struct Webhook: Sendable {
         try await withThrowingDiscardingTaskGroup { group in
             group.addTask { await self.trust.run() }
             group.addTask { await self.copies.run() }
+            group.addTask { await self.reportMissedPods() }
             try await server.run()
         }
+    }
+
+    private func reportMissedPods() async {
+        // More pods may start without a sidecar until the API server knows the webhook.
+        while !self.trust.isReady, !Task.isCancelled { try? await Task.sleep(for: .seconds(1)) }
+        await self.missed.run()
     }
 
     private func respond(to request: WebServer.Request) async -> WebServer.Response {

@@ -67,10 +67,18 @@ public struct WebhookCertificates: Sendable {
         self.lifetime = lifetime
     }
 
-    /// The next text of the Secret. It is the same one unless a certificate is due.
+    /// False for an empty Secret, and for one that has only certificates with their keys.
+    public static func isDamaged(_ secret: Secret) -> Bool {
+        if secret.exposed.isEmpty { return false }
+        let blocks: [PEM] = (try? PEM.all(in: secret.exposed)) ?? []
+        return blocks.isEmpty || blocks.count != 2 * WebhookCertificate.all(in: secret.exposed).count
+    }
+
+    /// The next text of the Secret. It is the same one unless it is damaged, or a certificate is due.
     public func renewed(_ secret: Secret, now: Int64) throws -> Secret {
         var all: [WebhookCertificate] = self.usable(in: secret, now: now)
-        if all.last?.hasUsed(quarters: 2, of: self.lifetime, at: now) == false { return secret }
+        let isDue: Bool = all.last?.hasUsed(quarters: 2, of: self.lifetime, at: now) ?? true
+        guard isDue || Self.isDamaged(secret) else { return secret }
         all.append(try WebhookCertificate.issue(for: self.host, lifetime: self.lifetime, now: now))
         let pairs: [String] = all.suffix(3).map { "\($0.certificate.pem)\n\($0.key.pem)\n" }
         return Secret(pairs.joined())
@@ -134,7 +142,7 @@ public struct WebhookCertificates: Sendable {
         }
     }
 
-    private static func certificates(in bundle: String) -> [String] {
+    static func certificates(in bundle: String) -> [String] {
         let blocks: [PEM] = (try? PEM.all(in: bundle)) ?? []
         return blocks.map(\.text)
     }

@@ -117,6 +117,10 @@ final class WebhookTrust: Sendable {
             let repaired: [JSONValue] = webhooks.map { self.repaired($0) }
             if repaired != webhooks {
                 try await self.kube.replace(path, Manifest.setting("webhooks", to: .array(repaired), in: configuration))
+                let old: [String] = webhooks.map { Self.decoded($0["clientConfig"]["caBundle"]) }
+                if old.contains(where: { !$0.isEmpty && WebhookCertificates.certificates(in: $0).isEmpty }) {
+                    self.logger.warning("the webhook had a damaged caBundle, which was replaced")
+                }
                 webhooks = repaired
             }
         } catch {
@@ -138,6 +142,9 @@ final class WebhookTrust: Sendable {
         let data: JSONValue = Manifest.setting(
             Self.key, to: .string(Base64.encode(new.exposed.utf8)), in: object["data"])
         try await self.kube.replace(path, Manifest.setting("data", to: data, in: object))
+        if WebhookCertificates.isDamaged(old) {
+            self.logger.warning("the Secret \(Self.secret) had a damaged certificate or key, which was replaced")
+        }
         self.logger.info("the webhook has a new certificate")
         return new
     }

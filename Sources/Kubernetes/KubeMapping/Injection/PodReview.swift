@@ -63,6 +63,15 @@ public struct PodReview: Sendable {
         if request["operation"].text == "CREATE" { self.judge(object, settings) }
     }
 
+    /// True if a pod that has not ended asks for a sidecar, and has none.
+    public static func lacksSidecar(_ pod: JSONValue) -> Bool {
+        let meta = ObjectMeta(of: pod)
+        let phase: String = pod["status"]["phase"].text ?? ""
+        if meta.isTerminating || phase == "Succeeded" || phase == "Failed" { return false }
+        if Annotation.flag(meta.annotations["connect-inject"] ?? "false") == false { return false }
+        return !pod["spec"]["initContainers"].elements.contains { Manifest.name($0) == SidecarPlan.proxyContainer }
+    }
+
     private mutating func judge(_ pod: JSONValue, _ settings: InjectionSettings) {
         var injection = PodInjection(pod, namespace: self.namespace, settings: settings)
         do {

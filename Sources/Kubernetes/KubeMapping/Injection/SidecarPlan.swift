@@ -1,6 +1,6 @@
 import JSON
 
-/// What the webhook tells the two containers that it adds to a pod. Named ports are already numbers.
+/// The settings of the two containers that the webhook adds to a pod. Named ports are already numbers.
 public struct SidecarPlan: Sendable, Equatable {
     /// The environment variable that holds `text`.
     public static let variable: String = "SERAI_POD"
@@ -8,10 +8,10 @@ public struct SidecarPlan: Sendable, Equatable {
     public static let proxyContainer: String = "serai-proxy"
     /// The user and the group of the sidecar. Its connections are not redirected.
     public static let proxyUID: Int = 5995
-    /// The only folder that the two containers can write. It outlasts a restart of either. Applications don't see it.
+    /// The only directory that the two containers can write. It outlasts a restart of either. Applications don't see it.
     public static let folder: String = "/serai"
     public static let program: String = "/serai/serai"
-    /// Only the sidecar has this folder. The kubelet replaces both of its files while the pod runs.
+    /// Only the sidecar has this directory. The kubelet replaces both of its files while the pod runs.
     public static let loginFolder: String = "/var/run/serai"
     public static let accountTokenFile: String = "/var/run/serai/token"
     public static let caFile: String = "/var/run/serai/ca.pem"

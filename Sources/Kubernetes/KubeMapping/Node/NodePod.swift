@@ -1,6 +1,6 @@
 import JSON
 
-/// What the agent of a node needs to know about a pod.
+/// The facts about a pod that its node's agent needs.
 public struct NodePod: KubeObject {
     /// The raw values are the outputs of the pod's check.
     public enum Stage: String, Sendable, CaseIterable {

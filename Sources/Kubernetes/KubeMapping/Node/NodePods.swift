@@ -8,7 +8,8 @@ import Units
 /// - Nothing is removed unless the watch is current.
 /// - A pod's absence from the watch proves nothing, because a sidecar can be faster than the watch. A direct read decides.
 /// - A check keeps its status while nothing is known of its pod.
-/// - A missing grant alone proves nothing, because a login can be faster than the agent's grants.
+/// - A new instance may lack its grant for `grantDelay`, because a login can be faster than the agent's grants.
+/// - The check of a starting pod stays as it was registered. Other agents divert a cluster IP once a check has changed.
 public struct NodePods: Sendable {
     public struct Service: Sendable, Equatable {
         public var id: String
@@ -38,6 +39,8 @@ public struct NodePods: Sendable {
             self.status = status
             self.output = output
         }
+
+        var isAsRegistered: Bool { self.status == "critical" && self.output.isEmpty }
     }
 
     public enum Action: Sendable, Hashable {
@@ -53,7 +56,7 @@ public struct NodePods: Sendable {
         case verify(service: String)
     }
 
-    /// What is known of a pod that the watch does not show.
+    /// The facts about a pod that the watch does not show.
     private struct Unwatched {
         var stage: NodePod.Stage?
         var account: String?
@@ -64,6 +67,8 @@ public struct NodePods: Sendable {
     public static let readInterval: Nanoseconds = .seconds(2)
     /// All checks are renewed together, so that they share a write to the agent's disk.
     private static let renewalInterval: Nanoseconds = .seconds(60)
+    /// The kubelet updates the file of the grants up to 90 s late.
+    private static let grantDelay: Nanoseconds = .seconds(180)
     private static let mostReads: Int = 8
     private static let sidecarSuffix: String = "-sidecar-proxy"
     private static let withdrawn: String = "The pod's namespace may no longer use this name"
@@ -71,8 +76,8 @@ public struct NodePods: Sendable {
 
     /// Nil while they are unknown.
     public var grants: NameGrants?
-    /// The pods that have had a grant. The output of a check carries a withdrawal over a restart.
-    private var onceGranted: Set<PodReference> = []
+    /// The time from which each pod needs its grant.
+    private var grantDeadlines: [PodReference: Instant] = [:]
     private var pods: [PodReference: NodePod] = [:]
     private var isCurrent: Bool = false
     private var unwatched: [PodReference: Unwatched] = [:]
@@ -139,10 +144,8 @@ public struct NodePods: Sendable {
                 continue
             }
             let isGranted: Bool? = self.grants?.allows(service.name, in: reference.namespace)
-            let wasWithdrawn: Bool = readiness[service.id]?.output == Self.withdrawn
-            if isGranted == true || wasWithdrawn { self.onceGranted.insert(reference) }
             var obstacle: String? = service.hasPort ? nil : Self.portless
-            if isGranted != true, self.onceGranted.contains(reference) { obstacle = Self.withdrawn }
+            if self.isWithdrawn(reference, isGranted, readiness[service.id], at: now) { obstacle = Self.withdrawn }
             if isGranted == false, self.isCurrent { due.append(.verify(service: service.id)) }
             if stage == .ended, self.isCurrent { due.append(.remove(service: service.id)) }
             // A removal needs the disk, and a report does not.
@@ -151,7 +154,7 @@ public struct NodePods: Sendable {
             }
         }
         self.unwatched = claimed
-        self.onceGranted = self.onceGranted.filter { self.pods[$0] != nil || claimed[$0] != nil }
+        self.grantDeadlines = self.grantDeadlines.filter { self.pods[$0.key] != nil || claimed[$0.key] != nil }
         if self.isCurrent {
             due += self.evictions(services, checks)
             due += self.beginReads(at: now)
@@ -161,11 +164,22 @@ public struct NodePods: Sendable {
         return due
     }
 
+    private mutating func isWithdrawn(_ pod: PodReference, _ isGranted: Bool?, _ check: Check?, at now: Instant) -> Bool
+    {
+        // A check that has changed before the first look is older than this process, and so older than its grants.
+        let first: Instant = check?.isAsRegistered == false ? now : now + Self.grantDelay
+        let deadline: Instant = isGranted == true ? now : (self.grantDeadlines[pod] ?? first)
+        self.grantDeadlines[pod] = deadline
+        guard let isGranted else { return check?.output == Self.withdrawn }
+        return !isGranted && now >= deadline
+    }
+
     private mutating func report(_ stage: NodePod.Stage?, _ obstacle: String?, to check: Check) -> Action? {
         let status: String =
             obstacle != nil ? "critical" : stage.map { $0 == .ready ? "passing" : "critical" } ?? check.status
-        let report: Action = .report(
-            check: check.id, status: status, output: obstacle ?? stage?.rawValue ?? check.output)
+        let isStarting: Bool = check.isAsRegistered && stage != .ready
+        let output: String = isStarting ? "" : (stage?.rawValue ?? check.output)
+        let report: Action = .report(check: check.id, status: status, output: obstacle ?? output)
         // The output of an unknown pod's check may be any text, so it is not kept.
         let mark: Action = stage == nil && obstacle == nil ? .report(check: check.id, status: "", output: "") : report
         let isNew: Bool = self.reported.insert(mark).inserted

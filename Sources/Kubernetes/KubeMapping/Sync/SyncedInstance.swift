@@ -40,7 +40,7 @@ public struct SyncedInstance: Sendable, Equatable {
     }
 }
 
-/// What the catalog has on the sync's node. It takes one row at a time, because a whole list is large as a `JSONValue`.
+/// The catalog's rows on the sync's node. It takes one row at a time, because a whole list is large as a `JSONValue`.
 public struct SyncedRows: Sendable {
     /// By the key of the Service, and by id.
     var instances: [String: [String: SyncedInstance]] = [:]

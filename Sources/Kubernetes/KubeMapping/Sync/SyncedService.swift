@@ -32,7 +32,7 @@ struct SyncedService: Sendable {
     private static let mostPairs: Int = 60
 
     let source: KubeService
-    /// What all instances share. Nil if the Service is not synced.
+    /// The fields that all instances share. Nil if the Service is not synced.
     private(set) var template: SyncedInstance?
     private(set) var isGranted: Bool = false
     private(set) var problems: [SyncProblem] = []

@@ -1,3 +1,4 @@
+import APIModel
 import MeshPolicy
 import Registry
 import Units
@@ -13,8 +14,8 @@ public struct ExtraDestination: Sendable, Hashable {
         self.meta = meta
     }
 
-    /// What the best instance in the mesh is like.
-    enum Standing: Comparable { case absent, foreign, unready, serving }
+    /// The state of the best instance in the mesh.
+    enum Standing: Comparable { case absent, foreign, starting, started }
 
     func standing(in rows: CatalogService) -> Standing {
         var best: Standing = .absent
@@ -22,10 +23,21 @@ public struct ExtraDestination: Sendable, Hashable {
             let isOwn: Bool = row.service.meta.pairs.count(where: { self.meta[$0.key] == $0.value }) == self.meta.count
             // An instance may outlive its agent, and then still answer at the address.
             let hasFailedNode: Bool = row.checks.contains { $0.serviceID.isEmpty && $0.status == .critical }
-            if isOwn, row.getsCalls() || hasFailedNode { return .serving }
-            best = max(best, isOwn ? .unready : .foreign)
+            if isOwn, row.getsCalls() || hasFailedNode || Self.hasStarted(row) { return .started }
+            best = max(best, isOwn ? .starting : .foreign)
         }
         return best
+    }
+
+    private static let portKey: [UInt8] = Array(#""\#(ProxyBlock.name(of: \.localServicePort))":"#.utf8)
+
+    /// The checks of an instance stay as they were registered until it is healthy. So the catalog tells a new agent, too,
+    /// whether a critical instance has served. An instance without a port never serves.
+    private static func hasStarted(_ row: ServiceHealth) -> Bool {
+        guard row.checks.contains(where: { !$0.serviceID.isEmpty && $0.modifyIndex > $0.createIndex }),
+            let key: Range<Int> = row.service.proxyJSON.firstRange(of: Self.portKey)
+        else { return false }
+        return row.service.proxyJSON[key.upperBound...].first != UInt8(ascii: "0")
     }
 }
 
@@ -55,8 +67,8 @@ extension ProxyCore {
         self.setNames(Set(names).sorted(), far: [], of: Self.extraUser)
         self.diverted = Set(self.extraAddresses.values).filter { (extra: ExtraDestination) -> Bool in
             switch self.standing(of: extra) {
-            case .serving: true
-            case .unready: self.diverted.contains(extra) || routed.contains(extra.service)
+            case .started: true
+            case .starting: self.diverted.contains(extra) || routed.contains(extra.service)
             case .foreign: false
             case .absent: self.diverted.contains(extra) && (routed.contains(extra.service) || self.hasSidecars(extra))
             }

@@ -110,6 +110,11 @@ struct AgentLog: LogHandler {
 }
 
 public enum LogText {
+    /// Writes to standard output in the agent's format, for a command that runs no agent.
+    public static func logger(label: String) -> Logger {
+        Logger(label: label) { AgentLog(label: $0, isJSON: false, outputs: LogOutputs()) }
+    }
+
     /// Escapes line breaks and terminal control characters, because the text may come from an external client.
     public static func oneLine(_ text: String, quoted: Bool = false) -> String {
         var line = ""

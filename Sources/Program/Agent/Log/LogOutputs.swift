@@ -10,6 +10,13 @@ final class LogOutputs: Sendable {
     private let file: LogFile?
     private let syslog: Syslog?
 
+    /// Only standard output. It has no queue, so it needs no `close`.
+    init() {
+        self.standard = nil
+        self.file = nil
+        self.syslog = nil
+    }
+
     init(_ configuration: AgentConfiguration) throws(AgentFailure) {
         self.file = configuration.logFile.path.isEmpty ? nil : try LogFile(configuration.logFile)
         self.syslog = configuration.usesSyslog ? Syslog(facility: configuration.syslogFacility) : nil
