@@ -24,7 +24,7 @@ PROXY ?= envoy
 OPTIMIZED ?= 0
 
 .PHONY: debug up down mesh-demo platform platform-down \
-    test test-due test-all test-nomad test-providers test-kubernetes test-platform test-migration verify chaos bench bench-agents soak simulate acceptance lint format pictures package dist \
+    test test-due test-all test-nomad test-providers test-kubernetes test-platform test-migration test-arm64 verify chaos bench bench-agents soak simulate acceptance lint format pictures package dist \
     debug-all build build-all needs-build needs-test needs-core needs-due needs-all needs-bench needs-chaos clean
 
 debug: needs-build
@@ -133,6 +133,11 @@ test-migration: needs-test build
 	$(SWIFT) build -c release --product judge
 	Tests/Integration/migration/run
 
+# Cross-compiles for arm64, and runs that program under qemu beside x86-64 nodes. Needs root.
+test-arm64: needs-test build
+	Tests/Integration/arm64/build
+	Tests/Integration/arm64/run
+
 # `test-all`, and slower tests that rarely find anything.
 verify: test-all needs-chaos
 	@.ci/need protobuf-compiler
@@ -191,7 +196,7 @@ acceptance:
 	scripts/acceptance $(if $(MINUTES),--minutes $(MINUTES))
 
 package: build
-	@.ci/need rpm
+	@.ci/need python3 binutils rpm
 	packaging/build
 
 dist: package

@@ -1,4 +1,4 @@
-# Builds the packages on each architecture. Serai does not support arm64 yet, so that job may fail.
+# Builds the packages for x86-64 and arm64, and tests their program.
 name: Packages
 
 on:
@@ -16,10 +16,11 @@ jobs:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
-    continue-on-error: ${{ endsWith(matrix.runner, '-arm') }}
     timeout-minutes: 180
     container:
       image: swift:6.3.1-bookworm
+      # Each test creates its own network.
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v5
         with:
@@ -27,7 +28,9 @@ jobs:
       - name: Prepare the container
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          .ci/need make bzip2 python3 rpm
+          # The container image is made from downloaded packages.
+          apt-get -qq update
+          .ci/need make bzip2
       # packaging/build fetches the oldest supported glibc with it.
       - uses: mamba-org/setup-micromamba@v2
         with:
@@ -41,3 +44,9 @@ jobs:
           name: packages-${{ runner.arch }}
           path: .build/dist
           include-hidden-files: true
+      # An emulator on x86-64 does not show arm64's weaker memory order.
+      - name: Run the core of the process tests
+        run: |
+          make needs-core
+          .ci/swift build -c release --product judge
+          SERAI=$PWD/.build/dist/serai Tests/Integration/processes/run

@@ -41,9 +41,11 @@ struct KeyHistory: Sendable, Equatable {
 
     var bytes: [UInt8] {
         var bytes = [UInt8(self.formerKeys.count)]
-        for key in self.formerKeys { bytes += bigEndianBytes(Int64(key.number)).suffix(4) + key.sealingKey.bytes }
+        for key in self.formerKeys {
+            bytes += Array(bigEndianBytes(Int64(key.number)).suffix(4)) + key.sealingKey.bytes
+        }
         bytes.append(UInt8(self.crossCertificates.count))
-        for der in self.crossCertificates { bytes += bigEndianBytes(Int64(der.count)).suffix(2) + der }
+        for der in self.crossCertificates { bytes += Array(bigEndianBytes(Int64(der.count)).suffix(2)) + der }
         guard let replacement else { return bytes + [0] }
         bytes.append(replacement.step.rawValue)
         return bytes + bigEndianBytes(replacement.createdAt.rawValue) + replacement.secret.bytes

@@ -102,7 +102,13 @@ final class LocalStore: LocalStateStore {
         let place = self.place
         try await self.thread.run {
             guard let storage = box.storage else { throw ClusterError.shuttingDown }
-            do throws(StorageError) { try storage.apply(rows) } catch .diskFull { throw place }
+            do throws(StorageError) {
+                try storage.apply(rows)
+            } catch {
+                // `catch .diskFull` crashes Swift 6.2, which builds the tests for arm64.
+                if case .diskFull = error { throw place }
+                throw error
+            }
         }
     }
 }

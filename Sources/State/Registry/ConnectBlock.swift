@@ -40,7 +40,7 @@ public struct ConnectBlock: Sendable, Equatable {
         if value.isEmpty { return object }
         let others = object.dropFirst()
         let isAlone = others.isEmpty || others.first == UInt8(ascii: "}")
-        return Array("{\"\(name)\":".utf8) + value + [UInt8(ascii: isAlone ? "}" : ",")] + (isAlone ? [] : others)
+        return Array("{\"\(name)\":".utf8) + value + [UInt8(ascii: isAlone ? "}" : ",")] + Array(isAlone ? [] : others)
     }
 
     /// Removes the member from the object if it is the first one, and returns its value. An object without other members becomes

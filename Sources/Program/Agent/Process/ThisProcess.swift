@@ -87,7 +87,9 @@ public struct HostFacts {
             let value = Double(entries[entry]?.split(separator: " ").first ?? "") ?? 0
             return .init(name: name, value: .number(Int64(exactly: value).map { "\($0)" } ?? "\(value)"))
         }
-        let flags = (entries["flags"] ?? "").split(separator: " ").map { JSONValue.string(String($0)) }
+        // arm64 has the second name.
+        let features: String = entries["flags"] ?? entries["Features"] ?? ""
+        let flags = features.split(separator: " ").map { JSONValue.string(String($0)) }
         return .object([
             number("cpu", "processor"), text("vendorId", "vendor_id"), text("family", "cpu family"),
             text("model", "model"), number("stepping", "stepping"), text("physicalId", "physical id"),
