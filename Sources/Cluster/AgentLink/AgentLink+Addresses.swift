@@ -1,3 +1,4 @@
+import ClusterAPI
 import Logging
 import NodeParts
 import Protocol
@@ -45,16 +46,10 @@ extension AgentLink {
     }
 
     private func saveServers() {
-        Task {
-            do {
-                try await self.files?.run {
-                    try AgentFiles.save(
-                        servers: self.state.withLock { $0.written }, shutOut: self.generations.ignored,
-                        in: self.settings.dataDirectory)
-                }
-            } catch {
-                self.logger.debug("the servers' addresses could not be saved", metadata: ["reason": "\(error)"])
-            }
+        self.store("the servers' addresses", failureLevel: .debug) {
+            try AgentFiles.save(
+                servers: self.state.withLock { $0.written }, shutOut: self.generations.ignored,
+                in: self.settings.dataDirectory)
         }
     }
 
@@ -64,13 +59,17 @@ extension AgentLink {
         self.logger.notice("this agent follows \(heard), and no longer uses servers from before it")
         self.state.withLock { $0.core.candidates.give(heard.survivor.address) }
         let stored = GenerationFiles(in: self.settings.dataDirectory)
-        Task {
-            do {
-                try await self.files?.run { try stored.write(self.generations.newest ?? heard, to: .newest) }
-            } catch {
-                self.logger.error("a restart will forget \(heard)", metadata: ["reason": "\(error)"])
-            }
+        self.store("\(heard)", failureLevel: .error) { try stored.write(self.generations.newest ?? heard, to: .newest) }
+    }
+
+    /// Writes in the background. `stop` waits for it.
+    private func store(_ subject: String, failureLevel: Logger.Level, _ write: @escaping @Sendable () throws -> Void) {
+        @Sendable func report(_ error: any Error) {
+            self.logger.log(level: failureLevel, "a restart will forget \(subject)", metadata: ["reason": "\(error)"])
         }
+        let refusal: ClusterError? = self.files?.post { do { try write() } catch { report(error) } }
+        // A greeting may arrive after the stop. The agent has not acted on it, so it has nothing to remember.
+        if let refusal, refusal != .shuttingDown { report(refusal) }
     }
 
     /// Connects to an address immediately. If there is a server of this agent's cluster, the address is included in

@@ -184,7 +184,7 @@ public final class AgentLink: Sendable {
         for task in tasks { await task.value }
         await self.settings.search?.stop()
         await self.state.withLock { $0.saving }?.value
-        self.files?.close()
+        await self.files?.drain()
         self.lock.withLock { $0 = nil }
     }
 
