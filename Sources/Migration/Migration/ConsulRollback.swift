@@ -3,6 +3,13 @@ import Registry
 
 /// Detects a restore at Consul. Its index goes on rising, but the restored records keep their old indexes.
 public enum ConsulRollback {
+    /// Compares Consul's state at `index` with the last copy. An unreadable stamp can't rule a restore out.
+    public static func isSuspected(in consul: Registry, at index: UInt64, copy: Registry, now: UInt64) -> Bool {
+        guard CopyStamp.document(in: copy) != nil else { return false }
+        guard let last = try? CopyStamp.found(in: copy) else { return true }
+        return index < last.consulIndex || self.isFound(in: consul, copy: copy, index: last.consulIndex, now: now)
+    }
+
     /// True if a global token, a policy or a role differs from the last copy, although Consul has not written it since.
     /// - Parameters:
     ///   - index: Consul's index at the last complete copy.

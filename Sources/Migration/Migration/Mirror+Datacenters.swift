@@ -60,16 +60,15 @@ extension Mirror {
     func holdSecondariesAfterRollback(
         from present: Registry, to wanted: Registry, _ stamp: CopyStamp, _ record: MigrationRecord
     ) async throws {
-        // `demandSameCluster` reports an unreadable stamp.
-        guard present.lineage.value != nil, let last = try? CopyStamp.found(in: present) else { return }
-        let isFound: Bool = try await NIOThreadPool.singleton.runIfActive {
-            ConsulRollback.isFound(in: wanted, copy: present, index: last.consulIndex, now: SystemClock.wallTime())
+        guard present.lineage.value != nil else { return }
+        let isSuspected: Bool = try await NIOThreadPool.singleton.runIfActive {
+            ConsulRollback.isSuspected(in: wanted, at: stamp.consulIndex, copy: present, now: SystemClock.wallTime())
         }
-        guard isFound || stamp.consulIndex < last.consulIndex else { return }
+        guard isSuspected else { return }
         var copy: LogCopy = .init()
         copy.commands = [DocumentStore.deleting(Registry.copyKind, Lineage.name)]
         try await self.propose(copy, record)
         self.logger.warning(
-            "Consul's records have gone back: finished secondaries hold their copies until serai datacenter accept")
+            "Consul's records may have gone back: finished secondaries hold their copies until serai datacenter accept")
     }
 }

@@ -191,7 +191,7 @@ def test_a_finished_secondary_writes_through_the_primarys_consul(world):
 
 
 def test_a_restore_at_consul_brings_no_revoked_token_to_a_finished_secondary(world):
-    world.home.expect("Consul's records have gone back")
+    world.home.expect("Consul's records may have gone back")
     old, token = world.first.servers[0], world.first.token()
     eventually(lambda: world.far.knows(token))
     backup = old.ask("/v1/snapshot").body

@@ -30,6 +30,21 @@ struct ConsulRollbackTests {
         #expect(!self.isFound(policy, over: policy))
     }
 
+    @Test func aLowerIndexOrAnUnreadableStampIsSuspect() {
+        func isSuspected(_ stamp: String?, at index: UInt64) -> Bool {
+            var copy = Registry()
+            if let stamp {
+                copy.load(Document(kind: "migration", name: "copied", body: Array(stamp.utf8), modifyIndex: 5))
+            }
+            return ConsulRollback.isSuspected(in: Registry(), at: index, copy: copy, now: 100)
+        }
+        let stamp = #"{"time": 1, "consulIndex": 10, "isTorn": false}"#
+        #expect(!isSuspected(nil, at: 10))
+        #expect(!isSuspected(stamp, at: 10))
+        #expect(isSuspected(stamp, at: 9))
+        #expect(isSuspected("{", at: 10))
+    }
+
     @Test func newLocalExpiredAndResealedTokensAreNoRollback() {
         let local: Document = self.token(at: 5) { $0.isLocal = true }
         let expired: Document = self.token(at: 5) { $0.expirationTime = 99 }
