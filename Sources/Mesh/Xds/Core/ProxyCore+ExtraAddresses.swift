@@ -29,15 +29,11 @@ public struct ExtraDestination: Sendable, Hashable {
         return best
     }
 
-    private static let portKey: [UInt8] = Array(#""\#(ProxyBlock.name(of: \.localServicePort))":"#.utf8)
-
     /// The checks of an instance stay as they were registered until it is healthy. So the catalog tells a new agent, too,
     /// whether a critical instance has served. An instance without a port never serves.
     private static func hasStarted(_ row: ServiceHealth) -> Bool {
-        guard row.checks.contains(where: { !$0.serviceID.isEmpty && $0.modifyIndex > $0.createIndex }),
-            let key: Range<Int> = row.service.proxyJSON.firstRange(of: Self.portKey)
-        else { return false }
-        return row.service.proxyJSON[key.upperBound...].first != UInt8(ascii: "0")
+        row.checks.contains { !$0.serviceID.isEmpty && $0.modifyIndex > $0.createIndex }
+            && ProxyBlock(stored: row.service.proxyJSON).localServicePort != 0
     }
 }
 
