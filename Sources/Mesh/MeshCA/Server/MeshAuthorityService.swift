@@ -415,10 +415,11 @@ public final class MeshAuthorityService: Sendable {
         let left = expiry.rawValue - self.clock().rawValue
         if left > Self.warningTime { return }
         last = now
+        let state: String = left > 0 ? "expires soon" : "has expired"
         self.logger.warning(
             authority.state.isInVault
-                ? "the CA in Vault expires soon: give its mount a new one, or set another RootPKIPath"
-                : "the certificate that signs the certificates of services expires soon",
+                ? "the CA in Vault \(state): give its mount a new one, or set another RootPKIPath"
+                : "the certificate that signs the certificates of services \(state): set a new one with serai connect ca set-config",
             metadata: ["days": "\(left / UnixSeconds.day)", "until": "\(expiry)"])
     }
 }
