@@ -31,7 +31,7 @@ extension TLSConfiguration {
 private enum MachineRoots {
     private static let files: [String] = [
         "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem",
-        "/etc/ssl/cert.pem",
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "/etc/ssl/cert.pem",
     ]
 
     /// - Parameter folders: separated by colons.
