@@ -54,3 +54,15 @@ def test_a_node_that_stops_answers_its_blocking_queries(cluster, role):
         node.stop()
         assert (waiting.result().status, waiting.result().text) == (200, "old")
     node.start()
+
+
+def test_a_handler_inherits_no_file_or_socket(cluster, folder):
+    """An old glibc takes another way to close them: ../packages/oldest-glibc."""
+    agent, seen = cluster.agent(), folder / "descriptors"
+    reader = cluster.token('key "none" { policy = "read" }')
+    handler = ["/bin/sh", "-c", f"ls /proc/self/fd >{seen}"]
+    agent.config["watches"] = [{"type": "key", "key": "none", "token": reader.secret, "args": handler}]
+    agent.stop()
+    agent.start()
+    # The last one is the directory that ls reads.
+    assert eventually(lambda: seen.exists() and seen.read_text().split()) == ["0", "1", "2", "3"]
