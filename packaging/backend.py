@@ -7,6 +7,9 @@ import os
 import pathlib
 import sys
 
+if sys.hexversion < 0x030B0000:
+    sys.exit("serai: a build from source needs Python 3.11 or newer. A wheel also works with an older one")
+
 from parts import binary, source, wheel
 
 

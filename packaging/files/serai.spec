@@ -3,7 +3,7 @@ Name: serai
 Version: %{serai_version}
 Release: 1
 Summary: Service catalog, health checks, keys and service mesh
-License: Apache-2.0
+License: %{serai_licences}
 AutoReqProv: no
 Requires: libc.so.6(GLIBC_%{serai_glibc})(64bit) libgcc_s.so.1()(64bit)
 Requires(pre): /usr/sbin/groupadd /usr/sbin/useradd
@@ -42,8 +42,13 @@ fi
 set -e
 # During an upgrade the agent keeps running.
 [ "$1" = 0 ] || exit 0
-[ ! -d /run/systemd/system ] || systemctl stop serai.service
-! command -v systemctl >/dev/null || systemctl --quiet --no-reload disable serai.service || true
+# `serai migrate service` creates the second unit for an agent beside a server.
+for unit in serai.service serai-agent.service; do
+    # Status 5: there is no such unit.
+    [ ! -d /run/systemd/system ] || said=$(systemctl stop $unit 2>&1) || [ $? = 5 ] || { echo "$said" >&2; exit 1; }
+    # `systemctl disable` skips a unit that is masked or missing.
+    rm -f /etc/systemd/system/*.wants/$unit
+done
 [ "$(readlink /usr/bin/consul)" != serai ] || rm /usr/bin/consul
 
 %postun

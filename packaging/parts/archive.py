@@ -25,15 +25,20 @@ LICENSE       the licence of Serai, and the versions and licences of all librari
 
 To run Serai as a systemd service, as user serai and with the configuration in /etc/serai.d:
 
-    sudo useradd --system --home-dir /var/lib/serai serai
-    sudo install -D -m 644 -t /etc/serai.d systemd/00-defaults.hcl systemd/serai.hcl
+    sudo useradd --system --user-group --home-dir /var/lib/serai serai
+    sudo install -d -g serai -m 750 /etc/serai.d
+    sudo install -m 644 -t /etc/serai.d systemd/00-defaults.hcl systemd/serai.hcl
+    sudo systemctl unmask serai
     sed 's,/usr/bin/serai,/usr/local/bin/serai,' systemd/serai.service | sudo tee /etc/systemd/system/serai.service
     sudo systemctl daemon-reload
 
 Nomad runs the program under two other names:
 
     sudo ln -s /usr/local/bin/serai /usr/local/bin/consul
+    sudo mkdir -p /opt/cni/bin
     sudo ln -s /usr/local/bin/serai /opt/cni/bin/consul-cni
+
+Remove the program, the unit and these links before you install a package: they would hide its files.
 """
 
 

@@ -164,7 +164,11 @@ def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
         command = ["swiftc", "-static-stdlib", "-use-ld=lld", f"-L{folder}", *inputs, *linker]
         command += glibc_options(glibc, folder) if glibc else []
         binary = out / "serai"
-        run(*command, "-o", binary)
+        try:
+            run(*command, "-o", binary)
+        except Failure as failure:
+            advice = ". If this machine's libraries need a newer glibc, build on Debian 12, or set SERAI_SYSROOT=none"
+            raise Failure(f"{failure}{advice if glibc else ''}") from failure
         if not {"malloc", "free"} <= set(run("nm", "--dynamic", "--defined-only", binary, captured=True).split()):
             raise Failure(f"{binary} hides its malloc from the C library, and would crash: use Swift 6.3's own lld")
         run("strip", binary)

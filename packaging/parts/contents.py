@@ -12,6 +12,7 @@ from .source import ROOT, Failure
 
 GCC = "GPL-3.0-or-later WITH GCC-exception-3.1"
 SWIFT = "Apache-2.0 WITH Swift-exception"
+BSD = "BSD-3-Clause"
 # The static libraries that don't belong to Swift: name, licence, and the Debian package to install.
 ARCHIVES = {
     "libsqlite3.a": ("SQLite", "blessing", "libsqlite3-dev"),
@@ -47,17 +48,22 @@ def identified(name: str, version: str, text: str) -> Component:
     return Component(name, version or UNKNOWN, licence, text)
 
 
-def vendored(sources: pathlib.Path) -> list[Component]:
-    """The C libraries of other authors in a Swift package."""
+def head(source: pathlib.Path) -> str:
+    """The first comments of a file. Some libraries have their licence only there."""
+    return source.read_text("utf-8").partition("#if")[0]
+
+
+def vendored(sources: pathlib.Path, version: str) -> list[Component]:
+    """The code of other authors in a Swift package of this version."""
     found = []
     if (folder := sources / "CNIOBoringSSL").exists():
         commit = "".join(re.findall(r"\b[0-9a-f]{40}\b", (folder / "hash.txt").read_text()))
-        # This copy has its licence only in comments.
-        text = (folder / "include/CNIOBoringSSL_ssl.h").read_text("utf-8").partition("#ifndef")[0]
-        found.append(identified("BoringSSL", commit[:12], text))
+        found.append(identified("BoringSSL", commit[:12], head(folder / "include/CNIOBoringSSL_ssl.h")))
     if (folder := sources / "CNIOLLHTTP").exists():
         numbers = re.findall(r"#define LLHTTP_VERSION_\w+ (\d+)", (folder / "include/c_nio_llhttp.h").read_text())
         found.append(identified("llhttp", ".".join(numbers), notices(folder)))
+    if (folder := sources / "SwiftProtobuf").exists():
+        found.append(Component("protobuf-types", version, BSD, head(folder / "any.pb.swift")))
     return found
 
 
@@ -74,7 +80,7 @@ def swift_packages(objects: pathlib.Path) -> list[Component]:
         if f"/checkouts/{folder.name}/" in sources or any((folder / "Sources" / name).exists() for name in modules):
             state = package["state"].get("checkoutState", {})
             found.append(identified(folder.name, state.get("version") or state.get("revision"), notices(folder)))
-            found += vendored(folder / "Sources")
+            found += vendored(folder / "Sources", found[-1].version)
     return found
 
 
@@ -98,6 +104,7 @@ def describe(objects: pathlib.Path, archives: list[pathlib.Path], swift: str, to
     """A table of the components, then the text of each licence. RULE separates these parts."""
     try:
         parts = [*swift_packages(objects), *map(library, archives)]
+        parts.append(Component("Foundation-uuid", swift, BSD, head(toolchain / "lib/swift/_FoundationCShims/uuid.h")))
     except (OSError, ValueError, KeyError) as error:
         raise Failure(f"the libraries of the build can't be listed ({error}): run `make build`") from error
     parts.append(Component("Swift", swift, SWIFT, notices(toolchain / "share/swift")))
@@ -108,3 +115,9 @@ def describe(objects: pathlib.Path, archives: list[pathlib.Path], swift: str, to
         owners.setdefault(part.text, []).append(part.name)
     texts = [f"{', '.join(names)}:\n\n{text}" for text, names in owners.items() if text]
     return RULE.join([f"Serai has the licence Apache-2.0. These libraries are linked into it:\n\n{table}", *texts])
+
+
+def expression(description: bytes) -> str:
+    """All licences in the result of `describe`, as one SPDX expression."""
+    rows = description.decode().partition(RULE)[0].splitlines()[2:]
+    return " AND ".join(sorted({"Apache-2.0", *(row.split(maxsplit=2)[2] for row in rows)}))

@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import tempfile
 
-from . import deb, tree
+from . import contents, deb, tree
 from .binary import Binary
 from .source import Failure, Source
 from .tree import Entry
@@ -55,6 +55,7 @@ def build(binary: Binary, source: Source, out: pathlib.Path) -> pathlib.Path:
         (folder / "list").write_text("".join(map(line, tree.with_folders(files))))
         macros = MACROS | {"_topdir": name, "serai_files": f"{name}/files", "serai_list": f"{name}/list"}
         macros |= {"serai_version": source.version, "serai_glibc": binary.needs.glibc}
+        macros["serai_licences"] = contents.expression(binary.licences)
         command = ["rpmbuild", "-bb", "--target", f"{binary.needs.machine}-linux", str(deb.FILES / "serai.spec")]
         command += [f"--define={key} {value}" for key, value in macros.items()]
         # Another home keeps the user's own macros out.

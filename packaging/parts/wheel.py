@@ -24,7 +24,6 @@ Version: {source.version}
 Summary: Service catalog, health checks, keys and service mesh, with Consul's API
 License: Apache-2.0
 License-File: LICENSE
-Requires-Python: >=3.7
 Description-Content-Type: text/markdown
 
 """

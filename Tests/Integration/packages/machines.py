@@ -188,3 +188,11 @@ def machine(name: str, address: str, net: str, packages: pathlib.Path) -> Iterat
                     manager.wait(60)
                 except subprocess.TimeoutExpired:
                     manager.kill()
+
+
+def add_agent_unit(host: Machine) -> str:
+    """Takes the name that `serai migrate service` gives to an agent beside a server. Returns the unit's file."""
+    path = "/etc/systemd/system/serai-agent.service"
+    host.write(path, "[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n")
+    host.run("systemctl", "enable", "--now", "serai-agent")
+    return path

@@ -2,7 +2,7 @@
 
 import pathlib
 
-from machines import Machine, check, machine, network
+from machines import Machine, add_agent_unit, check, machine, network
 
 # rpm does not know what dpkg has installed. This package tells it what RHEL 8 has.
 SYSTEM = """\
@@ -39,6 +39,7 @@ def test(packages: pathlib.Path, install: str, remove: str) -> None:
         check(host.run("/usr/lib/cni/consul-cni").startswith("consul-cni 1."), "and as consul-cni")
         check("SERAI" in host.run("man", "serai-kv"), "the manual is there")
         check("BoringSSL" in shell(host, "cat $(rpm -q --licensefiles serai)"), "so are the licences")
+        check(" AND MIT" in host.run("rpm", "-q", "--queryformat=%{LICENSE}", "serai"), "its header names them")
         owners = host.run("stat", "-c", "%U:%G:%a", "/etc/serai.d", "/var/lib/serai").split()
         check(owners == ["root:serai:750", "serai:serai:750"], f"secrets are kept: {owners}")
         check(host.shows("serai", "ActiveState") == "inactive", "the installation starts nothing")
@@ -55,13 +56,16 @@ def test(packages: pathlib.Path, install: str, remove: str) -> None:
         host.run("systemctl", "restart", "serai")
         check(host.run("consul", "kv", "get", "colour").strip() == "blue", "the data and the name consul stay")
 
+        unit = add_agent_unit(host)
         shell(host, remove)
         check(host.shows("serai", "ActiveState") == "inactive", "removing stops it")
+        check(host.shows("serai-agent", "ActiveState") == "inactive", "and the agent beside it")
+        host.run("rm", unit)
         left = host.run("find", "/usr", "/etc/systemd", "-name", "*serai*", "-o", "-name", "consul*")
         check(not left, f"these files are left:\n{left}")
         check(host.run("ls", "/var/lib/serai").split(), "the data stays")
         check(host.run("cat", "/etc/serai.d/serai.hcl.rpmsave") == edited, "an edited file is saved")
 
         host.write("/usr/bin/consul", "another program")
-        shell(host, f"{install}; {remove}")
+        shell(host, f"{install}; rm /usr/lib/systemd/system/serai.service; systemctl daemon-reload; {remove}")
         check(host.run("cat", "/usr/bin/consul") == "another program", "another consul stays")
