@@ -1,4 +1,4 @@
-"""Servers at feature level 6: one has restored a backup of Consul, and one follows Consul in a migration."""
+"""Servers at feature level 6 or higher: one has restored a backup of Consul, and one follows Consul in a migration."""
 
 import pathlib
 import sys

@@ -14,7 +14,7 @@ from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "cluster/lib"))
 from answers import Kept, aged, ask, differences
-from harness import ROOT, SERAI, Failed, Node, run
+from harness import OPEN, ROOT, SERAI, Failed, Node, run
 from stored import RELEASED, StoredCluster
 
 Settle = Callable[[Iterable[Kept]], Iterator[Kept]]
@@ -67,10 +67,12 @@ class Release:
     def __str__(self) -> str:
         return f"{self.archives.name}-{'later' if self.is_later else 'then'}"
 
-    def cluster(self, folder: pathlib.Path, archive: str | None, servers: int, agents: int = 0) -> StoredCluster:
+    def cluster(
+        self, folder: pathlib.Path, archive: str | None, servers: int, agents: int = 0, subnet: str = OPEN.subnet
+    ) -> StoredCluster:
         """The present program on a copy of the archive. Without one, the cluster is new."""
         program, file = program_at(self.moment, folder), self.archives / f"{archive}.tar.xz" if archive else None
-        made = StoredCluster(folder / "cluster", servers, agents, archive=file, program=program)
+        made = StoredCluster(folder / "cluster", servers, agents, archive=file, program=program, subnet=subnet)
         if self.is_later and agents:
             # An agent whose certificate has expired needs a token; those of the archive have expired, too.
             for role in ("server", "agent"):

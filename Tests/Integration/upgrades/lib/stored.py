@@ -1,9 +1,10 @@
 """Clusters of the harness whose data is packed into archives, or comes from them.
 
 The servers of a log are found at the addresses that the log names, so these never change: 127.0.0.1 and on, with the
-ports 21300 for RPC, 21500 for HTTP, 21502 for xDS and 21600 for DNS.
+ports 21300 for RPC, 21500 for HTTP, 21502 for xDS and 21600 for DNS. Clusters that run side by side differ in `subnet`.
 """
 
+import dataclasses
 import pathlib
 import re
 import shutil
@@ -46,10 +47,12 @@ class StoredCluster(Cluster):
         *,
         archive: pathlib.Path | None = None,
         program: Sequence[object] = (SERAI,),
+        subnet: str = OPEN.subnet,
     ) -> None:
         self.program, self.keys = program, folder / "keys"
-        join = [f"127.0.0.{number + 1}:{PORTS['server']}" for number in range(servers)]
-        super().__init__(folder, OPEN.sized(servers, agents), {"ports": PORTS, "retry_join": join, **(config or {})})
+        join = [f"{subnet}.{number + 1}:{PORTS['server']}" for number in range(servers)]
+        setting = dataclasses.replace(OPEN.sized(servers, agents), subnet=subnet)
+        super().__init__(folder, setting, {"ports": PORTS, "retry_join": join, **(config or {})})
         # Nodes warn of expired certificates, and of each other while they start and stop. Errors still count.
         self.expect(r"\[WARN\]", "could not leave the cluster")
         shutil.rmtree(self.keys)
