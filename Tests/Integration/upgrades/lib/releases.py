@@ -14,7 +14,7 @@ from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "cluster/lib"))
 from answers import Kept, aged, ask, differences
-from harness import OPEN, ROOT, SERAI, Failed, Node, run
+from harness import OPEN, ROOT, SERAI, Failed, Node, eventually, run
 from stored import RELEASED, StoredCluster
 
 Settle = Callable[[Iterable[Kept]], Iterator[Kept]]
@@ -92,6 +92,19 @@ class Release:
         ]
         if found:
             raise Failed("\n  ".join([f"{self}, {node}: {len(found)} differences", *found[:40]]))
+
+    def compare_agent(self, agent: Node) -> None:
+        # These checks are critical until they have run.
+        eventually(
+            lambda: agent.get("/v1/agent/checks"),
+            lambda checks: all(checks[name]["Status"] == "passing" for name in ("port", "web-http")),
+        )
+        self.compare(agent, self.answers["agent"])
+
+    def compare_cluster(self, cluster: StoredCluster) -> None:
+        for server in cluster.servers:
+            self.compare(server, self.answers["cluster"])
+        self.compare_agent(cluster.agent())
 
     def go_on(self, cluster: StoredCluster, answers: list[Kept], settle: Settle = iter) -> None:
         """Writes are taken, and a restart finds them and all that was there before."""
