@@ -46,7 +46,7 @@ extension AgentLink {
     }
 
     private func saveServers() {
-        self.store("the servers' addresses", failureLevel: .debug) {
+        self.store("the servers' addresses", failureLevel: .warning) {
             try AgentFiles.save(
                 servers: self.state.withLock { $0.written }, shutOut: self.generations.ignored,
                 in: self.settings.dataDirectory)

@@ -7,6 +7,7 @@ import NIOCore
 import NIOPosix
 import Processes
 import Synchronization
+import Units
 
 /// The reason why an agent did not start or did not stop properly. The text is for the operator.
 public struct AgentFailure: Error, Sendable, CustomStringConvertible {
@@ -61,6 +62,11 @@ public func runAgent(
             reload: reload ?? { throw AgentFailure("this agent can't reload its configuration") },
             end: { requests.yield($0) })
     }
+    func stop(_ agent: RunningAgent, leaving: Bool) async {
+        let deadline: Task<Void, Never> = stopDeadline(of: agent.node.configuration, logger, outputs)
+        await agent.stop(leaving: leaving)
+        deadline.cancel()
+    }
     var agent = try await start(configuration)
     do {
         // The PID file is written only after the start. Before, it may still belong to an agent that runs on the same
@@ -68,7 +74,7 @@ public func runAgent(
         let written = try configuration.pidFile.map { try PIDFile($0) }
         pidFile.withLock { $0 = written }
     } catch {
-        await agent.stop(leaving: false)
+        await stop(agent, leaving: false)
         throw error
     }
     while let ending = await requests.next() {
@@ -78,7 +84,7 @@ public func runAgent(
             await agent.reloader.reload()
         case .restart:
             logger.info("stopping, to start again in this process")
-            await agent.stop(leaving: false)
+            await stop(agent, leaving: false)
             var latest = agent.reloader.latest
             latest.dataDirectory = configuration.dataDirectory
             agent = try await start(latest, after: agent)
@@ -86,10 +92,26 @@ public func runAgent(
             signals.endAtOnceFromNowOn()
             ServiceManager.shared.stop()
             logger.info(leaving ? "leaving the cluster and stopping" : "stopping")
-            await agent.stop(leaving: leaving)
+            await stop(agent, leaving: leaving)
             logger.info("stopped")
             return
         }
+    }
+}
+
+/// Ends the process unless the task is cancelled in time. A stop waits for the disk in many places, and can't interrupt it.
+private func stopDeadline(
+    of configuration: AgentConfiguration, _ logger: Logger, _ outputs: LogOutputs
+) -> Task<Void, Never> {
+    // With the default drain time, the reason is logged before systemd's SIGKILL after 90 s.
+    let seconds: UInt64 = 80 + configuration.performance.leaveDrainTime.rawValue / 1_000_000_000
+    return Task {
+        guard (try? await Task.sleep(for: .seconds(seconds))) != nil else { return }
+        logger.critical(
+            "the shutdown has not finished after \(seconds) s, so the process exits now. Check that the disk responds",
+            metadata: ["data_dir": "\(configuration.dataDirectory)"])
+        outputs.close()
+        _exit(1)
     }
 }
 

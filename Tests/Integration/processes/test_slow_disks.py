@@ -1,5 +1,7 @@
-# takes: 60 s
-"""Slow disks make writes slow, and don't stop them."""
+# takes: 150 s
+"""Slow disks make writes slow, and don't stop them. A node can shut down while its disk hangs."""
+
+import signal
 
 import pytest
 from harness import PRODUCTION, Cluster, eventually
@@ -29,3 +31,34 @@ def test_a_slow_leader_hands_over_to_a_fast_server(folder):
         slow, (fast, _) = cluster.leader(), followers(cluster)
         delay_syncs(slow, 2000)
         eventually(lambda: fast.put("/v1/kv/colour", 1) and slow.logged("the disk does not respond"), pause=0.5)
+
+
+def test_nodes_stop_although_their_disks_hang(folder):
+    with equip(Cluster(folder, PRODUCTION.sized(3, 1))) as cluster:
+        agent = cluster.agent()
+        nodes = [agent, followers(cluster)[0]]
+        cluster.expect("the shutdown has not finished")
+        for node in nodes:
+            node.put("/v1/agent/service/register", {"Name": "kept"})
+        for node in nodes:
+            delay_syncs(node, 600_000)
+            assert not node.ask("/v1/agent/service/register", "PUT", {"Name": "late"}, timeout=2).ok
+            node.send(signal.SIGTERM)
+        eventually(lambda: not any(node.is_running for node in nodes), seconds=110)
+        for node in nodes:
+            assert node.logged("the shutdown has not finished after 85 s")
+            delay_syncs(node, 0)
+            node.start()
+            assert "kept" in node.get("/v1/agent/services")
+
+
+def test_an_agent_warns_if_it_cannot_store_its_servers(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 1)) as cluster:
+        agent = cluster.agent()
+        cluster.expect("a restart will forget")
+        eventually((agent.data / "servers").exists)
+        agent.kill()
+        (agent.data / "servers").unlink()
+        (agent.data / "servers.new/in-the-way").mkdir(parents=True)
+        agent.start()
+        assert "[WARN]" in eventually(lambda: agent.logged("a restart will forget the servers' addresses"))[0]
