@@ -50,11 +50,11 @@ def test_links_and_peerings_work_again(release: Release, folder: pathlib.Path) -
 def test_an_agent_serves_its_saved_views(release: Release, folder: pathlib.Path) -> None:
     cluster = stored(release, folder, "secondary")
     agent = cluster.agent()
+    kept = json.loads((agent.data / "listener-certificate.json").read_text())
     try:
         agent.start(wait=False)
         eventually(lambda: agent.get("/v1/agent/services"))
         release.compare(agent, release.answers["views"])
-        kept = json.loads((agent.data / "listener-certificate.json").read_text())
         served = ssl.get_server_certificate((agent.host, agent.port("grpc_tls")), timeout=20)
         assert kept["leaf"]["certificateChain"].startswith(served)
         cluster.check_logs()
