@@ -104,17 +104,18 @@ extension Invariants {
     }
 
     /// If a write-ahead log ends too early, it shows an older state of the log. That may contain entries that were
-    /// later truncated and replaced in a newer term. But each entry must be one that someone wrote.
+    /// later truncated and replaced in a newer term, so it may even be longer. But someone must have written each entry.
     private func adoptOlderEntries(slot: Int, _ restored: RestoredState) {
         let log = self.subjects[slot].durable
         let first = max(log.baseIndex + 1, restored.firstIndex.rawValue)
-        guard first <= log.lastIndex else { return }
+        let last: UInt64 = restored.lastIndex.rawValue
+        guard first <= min(last, log.lastIndex + 1) else { return }
         func term(at index: UInt64) -> UInt64 {
             restored.termRuns.last { $0.first.rawValue <= index }?.term.rawValue ?? 0
         }
-        guard let older = (first...log.lastIndex).first(where: { log.term(at: $0) != term(at: $0) }) else { return }
+        guard let older = (first...last).first(where: { log.term(at: $0) != term(at: $0) }) else { return }
         self.subjects[slot].durable.truncate(from: older)
-        for index in older...log.lastIndex {
+        for index in older...last {
             guard let chain = self.chain(at: index, term: term(at: index)) else {
                 return self.fail("I24", "s\(slot) holds entry \(index) of term \(term(at: index)), which nobody wrote")
             }
