@@ -117,6 +117,26 @@ extension ReplicaNode {
         }
     }
 
+    /// A repair must leave no damage behind, or the next start begins another quarantine. New entries soon overwrite
+    /// such damage, so this restarts a copy of the disk at once.
+    func checkRepairLasts() {
+        let copy: FaultDisk = self.disk.crashedCopy(name: "\(self.disk.name)-copy", seed: 0, .keepAll)
+        func restart() throws -> Recovery {
+            let storage = try LogStorage(directory: Self.directory, settings: self.storageSettings, fileSystem: copy)
+            let snapshots = try SnapshotStore(directory: "\(Self.directory)/snapshots", fileSystem: copy)
+            let recovery: Recovery = try storage.recover(snapshots: snapshots)
+            try storage.liftQuarantine()
+            withExtendedLifetime(storage) { copy.crash(seed: 0, .keepAll) }
+            return recovery
+        }
+        self.expectingNoTrouble("restarting after a repair") {
+            _ = try restart()
+            let again: Recovery = try restart()
+            guard again.restored.quarantinedUntil != nil else { return }
+            self.invariants.fail("I24", "s\(self.slot) finds damage again after its repair: \(again.findings)")
+        }
+    }
+
     /// Flips a bit in the log's files. In the write-ahead log, this also invalidates everything after it.
     func loseTail(entries: Int) {
         if self.world.nodeRandom.chance(0.3), self.damageSnapshot() { return }

@@ -142,6 +142,7 @@ final class ReplicaNode: SimulatedNode {
             if self.world.level == 4 { self.formerMembersAtStart = recovery.restored.formerMembers }
             self.snapshots = snapshots
             self.history?.recovered(slot: self.slot, recovery.restored, findings: recovery.findings)
+            if recovery.restored.quarantinedUntil != nil { self.checkRepairLasts() }
             let replica = Replica(
                 id: self.id, settings: self.settings, restored: recovery.restored,
                 registry: recovery.registry ?? Registry(),

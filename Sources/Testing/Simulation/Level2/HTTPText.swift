@@ -1,6 +1,7 @@
 import HTTPAPI
 import NIOCore
 import NIOHTTP1
+import Protocol
 import Units
 
 /// A request as a client sends it: the bytes of HTTP/1.1 (RFC 9112).
@@ -63,14 +64,17 @@ struct HTTPAnswer {
     var isCertainlyNotDone: Bool {
         switch self.status {
         case 400, 404, 413, 429: true
-        case 500, 503:
-            ["No cluster leader", "rate limit", "the write was not accepted"].contains { self.text.contains($0) }
+        case 500, 503: ["No cluster leader", "rate limit"].contains { self.text.contains($0) }
         default: false
         }
     }
 
     /// True for a write that was retried so late that its result is no longer stored.
-    var isForgotten: Bool { self.text.contains("no longer kept") }
+    var isForgotten: Bool {
+        var failure = LogFailure()
+        failure.kind = .failureResultForgotten
+        return self.text.hasPrefix(APIError(failure).text)
+    }
 }
 
 /// The first line, the headers and the body.
