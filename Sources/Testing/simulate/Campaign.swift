@@ -8,6 +8,7 @@ final class Campaign: Sendable {
         var next: UInt64
         var runs: [WorkerLine.Ended] = []
         var trouble: String?
+        var hasFailure: Bool = false
     }
 
     /// The number of seeds that a worker process gets at a time.
@@ -57,21 +58,22 @@ final class Campaign: Sendable {
     }
 
     private var isOver: Bool {
+        if self.command.failFast, self.state.withLock({ $0.hasFailure }) { return true }
         guard let minutes = self.command.minutes else { return false }
         return self.elapsedSeconds >= Double(minutes) * 60
     }
 
     private func workThroughStretches() {
-        while true {
+        while !self.isOver {
             let stretch: Range<UInt64>? = self.state.withLock { state in
-                guard state.trouble == nil, state.next < self.end, !self.isOver else { return nil }
+                guard state.trouble == nil, state.next < self.end else { return nil }
                 let start = state.next
                 state.next = min(self.end, start + Self.stretch)
                 return start..<state.next
             }
             guard let stretch else { return }
             var from = stretch.lowerBound
-            while from < stretch.upperBound {
+            while from < stretch.upperBound, !self.isOver {
                 guard let reached = self.work(from..<stretch.upperBound) else { return }
                 from = reached
             }
@@ -101,6 +103,10 @@ final class Campaign: Sendable {
                 running = nil
                 reached = run.seed + 1
                 self.note(run)
+                if self.isOver {
+                    child.stop()
+                    return reached
+                }
             case nil: break
             }
         }
@@ -122,7 +128,7 @@ final class Campaign: Sendable {
     private func note(_ run: WorkerLine.Ended) {
         let count = self.state.withLock { state in
             state.runs.append(run)
-            if self.command.failFast, ["safety", "liveness", "crash"].contains(run.outcome) { state.next = self.end }
+            if ["safety", "liveness", "crash"].contains(run.outcome) { state.hasFailure = true }
             return state.runs.count
         }
         if count % 10 == 0 { Console.progress("\(count) of \(self.command.seeds)") }
@@ -158,6 +164,11 @@ final class Child {
             if data.isEmpty { self.isAtEnd = true }
             self.buffer.append(contentsOf: data)
         }
+    }
+
+    func stop() {
+        if self.process.isRunning { kill(self.process.processIdentifier, SIGKILL) }
+        self.process.waitUntilExit()
     }
 
     func wait() -> Int32 {
