@@ -8,7 +8,9 @@ import shutil
 import signal
 import sqlite3
 import struct
+import socket
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -270,14 +272,24 @@ class Node:
         except (OSError, ValueError, http.client.HTTPException):
             return None
 
+    def client_connections(self) -> int:
+        """The HTTP connections that the test's clients hold open. Clients move between nodes at random. This counts their
+        ends, so a connection that only the node keeps open still shows as a leak."""
+        remote = f"{int.from_bytes(socket.inet_aton(self.address), sys.byteorder):08X}:{8500:04X}"
+        rows = pathlib.Path("/proc/self/net/tcp").read_text().splitlines()
+        established = "01"
+        return sum(row.split()[2:4] == [remote, established] for row in rows)
+
     def resources(self):
         """Returns the number of open file descriptors, threads and resident KiB of the process. None if it does not run.
         The pages of the program don't count: an agent unmaps them after its start, and they come back one by one."""
         pid = self.pid
         try:
             status = pathlib.Path(f"/proc/{pid}/status").read_text()
+            descriptors = len(os.listdir(f"/proc/{pid}/fd"))
             return {
-                "descriptors": len(os.listdir(f"/proc/{pid}/fd")),
+                "descriptors": descriptors,
+                "descriptors without a client": descriptors - self.client_connections(),
                 "threads": int(status.split("Threads:")[1].split()[0]),
                 "memory": int(status.split("RssAnon:")[1].split()[0]),
             }
