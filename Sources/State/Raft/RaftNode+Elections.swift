@@ -10,9 +10,16 @@ extension RaftNode {
             && now.since(self.lastLeaderContact) < self.settings.electionTimeoutMin
     }
 
+    /// A removed voter stays eligible until it knows that its removal is committed (§4.2.2). The others may still need
+    /// its vote, which it refuses while it has the longer log.
+    private var isEligible: Bool {
+        self.configuration.isVoter(self.id)
+            || self.configurationIndex > self.commitIndex
+                && self.configurations.at(self.configurationIndex.previous).configuration.isVoter(self.id)
+    }
+
     private func mayCampaign(at now: Instant) -> Bool {
-        self.configuration.isVoter(self.id) && !self.isQuarantined && !self.isDiskFull && !self.isStalled(at: now)
-            && self.installing == nil
+        self.isEligible && !self.isQuarantined && !self.isDiskFull && !self.isStalled(at: now) && self.installing == nil
     }
 
     // MARK: - Role changes
@@ -112,7 +119,7 @@ extension RaftNode {
     private mutating func runForLeader(transfer: Bool, at now: Instant) {
         invariant(
             self.role == (transfer ? .follower : .preCandidate), "election after term \(self.term) from the wrong role")
-        invariant(self.configuration.isVoter(self.id), "no voter in the configuration at \(self.configurationIndex)")
+        invariant(self.isEligible, "no voter in the configuration at \(self.configurationIndex)")
         invariant(!self.hasFollowerReads, "reads wait at the election after term \(self.term)")
         self.set(term: self.unusedTerm(at: now), vote: self.id)
         self.note(leader: nil)
