@@ -38,7 +38,9 @@ public func runAgent(
 
     // This must come before the first use of the shared group, because the group keeps its number of threads.
     NIOSingletons.groupLoopCountSuggestion = configuration.performance.eventLoops
-    let requests = LifecycleRequests()
+    let started: Mutex<AgentConfiguration> = Mutex(configuration)
+    // The deadline counts from the request, which may have to wait for a start or a reload.
+    let requests = LifecycleRequests { StopDeadline(started.withLock { $0 }, logger, outputs) }
     let signals = Signals(configuration, to: requests)
     defer { signals.stop() }
     let reaping: Task<Void, Never> = Task {
@@ -62,9 +64,9 @@ public func runAgent(
             reload: reload ?? { throw AgentFailure("this agent can't reload its configuration") },
             end: { requests.yield($0) })
     }
-    func stop(_ agent: RunningAgent, leaving: Bool) async {
-        let deadline: Task<Void, Never> = stopDeadline(of: agent.node.configuration, logger, outputs)
-        await agent.stop(leaving: leaving)
+    func stop(_ agent: RunningAgent) async {
+        let deadline = StopDeadline(agent.node.configuration, logger, outputs)
+        await agent.stop(leaving: false)
         deadline.cancel()
     }
     var agent = try await start(configuration)
@@ -74,7 +76,7 @@ public func runAgent(
         let written = try configuration.pidFile.map { try PIDFile($0) }
         pidFile.withLock { $0 = written }
     } catch {
-        await stop(agent, leaving: false)
+        await stop(agent)
         throw error
     }
     while let ending = await requests.next() {
@@ -84,34 +86,18 @@ public func runAgent(
             await agent.reloader.reload()
         case .restart:
             logger.info("stopping, to start again in this process")
-            await stop(agent, leaving: false)
+            await stop(agent)
             var latest = agent.reloader.latest
             latest.dataDirectory = configuration.dataDirectory
+            started.withLock { [latest] in $0 = latest }
             agent = try await start(latest, after: agent)
         case .stop(let leaving):
-            signals.endAtOnceFromNowOn()
             ServiceManager.shared.stop()
             logger.info(leaving ? "leaving the cluster and stopping" : "stopping")
-            await stop(agent, leaving: leaving)
+            await agent.stop(leaving: leaving)
             logger.info("stopped")
             return
         }
-    }
-}
-
-/// Ends the process unless the task is cancelled in time. A stop waits for the disk in many places, and can't interrupt it.
-private func stopDeadline(
-    of configuration: AgentConfiguration, _ logger: Logger, _ outputs: LogOutputs
-) -> Task<Void, Never> {
-    // With the default drain time, the reason is logged before systemd's SIGKILL after 90 s.
-    let seconds: UInt64 = 80 + configuration.performance.leaveDrainTime.rawValue / 1_000_000_000
-    return Task {
-        guard (try? await Task.sleep(for: .seconds(seconds))) != nil else { return }
-        logger.critical(
-            "the shutdown has not finished after \(seconds) s, so the process exits now. Check that the disk responds",
-            metadata: ["data_dir": "\(configuration.dataDirectory)"])
-        outputs.close()
-        _exit(1)
     }
 }
 
@@ -144,15 +130,21 @@ public final class LifecycleRequests: Sendable {
 
     private let state = Mutex(State())
     private let wake = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    private let onFirstStop: @Sendable () -> Void
 
-    public init() {}
+    public init(onFirstStop: @escaping @Sendable () -> Void = {}) { self.onFirstStop = onFirstStop }
+
+    var isStopping: Bool { self.state.withLock { $0.stop != nil } }
 
     public func yield(_ ending: Ending) {
         self.state.withLock { state in
             switch ending {
             case .reload: state.reloads = true
             case .restart: state.restarts = true
-            case .stop: if state.stop == nil { state.stop = ending }
+            case .stop:
+                if state.stop != nil { return }
+                state.stop = ending
+                self.onFirstStop()
             }
         }
         self.wake.continuation.yield()

@@ -1,7 +1,10 @@
 # takes: 150 s
 """Slow disks make writes slow, and don't stop them. A node can shut down while its disk hangs."""
 
+import contextlib
+import os
 import signal
+import time
 
 import pytest
 from harness import PRODUCTION, Cluster, eventually
@@ -33,19 +36,49 @@ def test_a_slow_leader_hands_over_to_a_fast_server(folder):
         eventually(lambda: fast.put("/v1/kv/colour", 1) and slow.logged("the disk does not respond"), pause=0.5)
 
 
+@contextlib.contextmanager
+def hung_reload(node):
+    """The node reads its configuration from a pipe that stays empty."""
+    file = node.write_config()
+    file.unlink()
+    os.mkfifo(file)
+    node.send(signal.SIGHUP)
+
+    def open_if_read():
+        with contextlib.suppress(OSError):
+            return os.open(file, os.O_WRONLY | os.O_NONBLOCK)
+
+    writer = eventually(open_if_read, what="the node opens the pipe")
+    file.unlink()
+    with open(writer, "w"):
+        yield
+
+
+def test_a_second_signal_ends_a_node_whose_reload_hangs(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 0)) as cluster, hung_reload(node := cluster.leader()):
+        node.send(signal.SIGINT)
+        time.sleep(1)
+        assert node.is_running
+        node.stop(within=10)
+        assert node.process.child.returncode == 1
+
+
 def test_nodes_stop_although_their_disks_hang(folder):
-    with equip(Cluster(folder, PRODUCTION.sized(3, 1))) as cluster:
-        agent = cluster.agent()
-        nodes = [agent, followers(cluster)[0]]
+    with equip(Cluster(folder, PRODUCTION.sized(3, 2))) as cluster:
+        agent, reloading = cluster.agents
+        nodes = [reloading, agent, followers(cluster)[0]]
         cluster.expect("the shutdown has not finished")
         for node in nodes:
             node.put("/v1/agent/service/register", {"Name": "kept"})
-        for node in nodes:
+        for node in nodes[1:]:
             delay_syncs(node, 600_000)
             assert not node.ask("/v1/agent/service/register", "PUT", {"Name": "late"}, timeout=2).ok
             node.send(signal.SIGTERM)
-        eventually(lambda: not any(node.is_running for node in nodes), seconds=110)
+        with hung_reload(reloading):
+            reloading.send(signal.SIGTERM)
+            eventually(lambda: not any(node.is_running for node in nodes), seconds=110)
         for node in nodes:
+            assert node.process.child.returncode == 1
             assert node.logged("the shutdown has not finished after 85 s")
             delay_syncs(node, 0)
             node.start()

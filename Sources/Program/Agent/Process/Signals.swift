@@ -2,18 +2,12 @@ import AgentConfig
 import Dispatch
 import Glibc
 import Processes
-import Synchronization
 
 /// Converts SIGTERM, SIGINT and SIGHUP to requests for the agent. A second SIGTERM or SIGINT while the agent stops ends
 /// the process immediately.
 final class Signals: Sendable {
-    private final class Flag: Sendable {
-        let isSet: Atomic<Bool> = Atomic(false)
-    }
-
     private let sources: [SignalSource]
     private static let realTime: [Int32] = Array(__libc_current_sigrtmin()...__libc_current_sigrtmax())
-    private let impatient: Flag = Flag()
 
     init(_ configuration: AgentConfiguration, to requests: LifecycleRequests) {
         let endings: [(Int32, Ending)] = [
@@ -21,9 +15,9 @@ final class Signals: Sendable {
             (SIGINT, .stop(leaving: !configuration.skipLeaveOnInterrupt)), (SIGHUP, .reload),
         ]
         let queue: DispatchQueue = DispatchQueue(label: "serai.signals")
-        self.sources = endings.map { [impatient = self.impatient] number, ending in
+        self.sources = endings.map { number, ending in
             SignalSource(number, on: queue) {
-                if case .stop = ending, impatient.isSet.load(ordering: .relaxed) { _exit(1) }
+                if case .stop = ending, requests.isStopping { _exit(1) }
                 requests.yield(ending)
             }
         }
@@ -36,8 +30,6 @@ final class Signals: Sendable {
             if let handler = signal(number, SIG_IGN) { signal(number, handler) }
         }
     }
-
-    func endAtOnceFromNowOn() { self.impatient.isSet.store(true, ordering: .relaxed) }
 
     func stop() {
         for source in self.sources { source.cancel() }
