@@ -161,7 +161,7 @@ struct ExportTests {
             #expect(agent.digest == after.part(.services).digest)
             #expect(after.catalogCounts.checks == after.catalogCounts.instances && after.meshGateways().isEmpty)
         }
-        #expect(taken > 200 && refused > 200)
+        #expect(taken > scaled(200) && refused > scaled(200))
     }
 
     @Test(arguments: [(10_000, 1, true), (10_001, 1, false), (781, 64, true), (782, 64, false), (1, 65, false)])
