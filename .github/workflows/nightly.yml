@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [simulator, comparisons]
+        name: [simulator, comparisons, readme]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -30,6 +30,7 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           .ci/need make zstd
       - uses: actions/cache/restore@v4
+        if: matrix.name != 'readme'
         with:
           path: ~/.cache/serai
           key: ci-swift-6.3.1-${{ github.run_id }}
@@ -37,6 +38,9 @@ jobs:
       - name: Simulate new seeds for an hour
         if: matrix.name == 'simulator'
         run: make simulate FROM="$(date +%s)" SEEDS=1000000 MINUTES=60
+      - name: Run the README's commands with an empty cache
+        if: matrix.name == 'readme'
+        run: make up && make down && make test
       - name: Compare with Consul
         if: matrix.name == 'comparisons'
         run: |
