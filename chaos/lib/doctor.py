@@ -114,6 +114,12 @@ class Doctor:
             time.sleep(0.5)
         return None, findings
 
+    def recalls_fork(self, finding: Finding) -> bool:
+        """A fork loses writes on purpose. A client agent that has seen the log go back warns for 15 minutes."""
+        agents = {agent.name for agent in self.run.cluster.agents}
+        is_of_agents = set() < set(finding["Subjects"]) <= agents
+        return finding["Code"] == "writes-lost" and is_of_agents and bool(self.run.facts.get("pasts lost"))
+
     def wait_for_silence(
         self, when: str, seconds: float, is_true: Callable[[Finding], bool] | None = None
     ) -> float | None:
@@ -124,7 +130,8 @@ class Doctor:
         with concurrent.futures.ThreadPoolExecutor() as pool:
             while True:
                 answers = pool.map(self.ask, self.pick(self.run.members(), self.run.cluster.agents))
-                left = [one for findings in answers for one in findings if not (is_true and is_true(one))]
+                found = [one for findings in answers for one in findings if not self.recalls_fork(one)]
+                left = [one for one in found if not (is_true and is_true(one))]
                 now = time.monotonic() - began
                 if not left and silent_since is not None:
                     return silent_since
