@@ -1,21 +1,19 @@
 # takes: 120 s
-# needs: envoy
+# needs: envoy, previous
 """Access control is turned on in a running cluster, with the steps of docs/guides/access.md. No client notices.
 
-PREVIOUS=$(chaos/previous) starts the cluster with the released version. Then the first step upgrades it.
+The cluster starts with the released version. The first step upgrades it.
 """
 
 import contextlib
 import json
-import os
 import re
 import threading
 import time
 
 from failover import PATIENCE, Failover
-from harness import OPEN, SERAI, Cluster, Load, Token, Workload, eventually, listens, request, run
+from harness import OPEN, SERAI, Cluster, Load, Token, Workload, eventually, find_previous, listens, request, run
 
-PREVIOUS = os.environ.get("PREVIOUS") or SERAI
 API, WEB, CALLS = 10000, 10001, 10010
 #: The number of the agent is added to these ports.
 SIDECARS, ADMINS = 10020, 10050
@@ -174,10 +172,9 @@ class Operator:
 def turn_on(operator, clients):
     cluster = operator.cluster
     # 1. Upgrade.
-    if PREVIOUS != SERAI:
-        for node in cluster.nodes:
-            node.program = [SERAI]
-        operator.restart_all()
+    for node in cluster.nodes:
+        node.program = [SERAI]
+    operator.restart_all()
     # 2. Turn it on, and allow everything. Agents notice at once what the servers think of a request.
     operator.configure({"enabled": True, "default_policy": "allow", "token_ttl": "1s"})
     operator.restart_all()
@@ -193,7 +190,7 @@ def turn_on(operator, clients):
 def test_no_request_fails_while_access_control_is_turned_on(folder, envoy):
     cluster = Cluster(folder, OPEN.sized(servers=3, agents=3), {"service": {"name": "batch", "port": 99}})
     for node in cluster.nodes:
-        node.program = [PREVIOUS]
+        node.program = [find_previous()]
     operator, nodes = Operator(cluster, envoy), [*cluster.agents, *cluster.servers]
     clients = {
         "keys": Failover(nodes, uses_keys),

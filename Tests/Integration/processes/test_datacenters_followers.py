@@ -1,12 +1,9 @@
 # takes: 45 s
-"""Client agents follow a service of another datacenter: several at once, during a cut, and while servers restart.
-
-PREVIOUS=$(chaos/previous) gives the agent of the last test the released version.
-"""
+# needs: previous
+"""Client agents follow a service of another datacenter: several at once, during a cut, and while servers restart."""
 
 import contextlib
 import itertools
-import os
 import secrets
 import signal
 import types
@@ -14,7 +11,7 @@ import types
 import pytest
 from conftest import new_folder
 from datacenters import KEYS, LINK_WARNINGS, Datacenter, Line, running
-from harness import READER, SERAI, Load, eventually, stays
+from harness import READER, Load, eventually, find_previous, stays
 from harness.names import NO_ERROR, SERVER_FAILURE, Resolution
 
 ONE_RECORD = Resolution(NO_ERROR, 1)
@@ -140,7 +137,7 @@ def test_an_agent_of_the_released_version_keeps_the_datacenters_apart(folder):
 
     primary, secondary = Datacenter(folder, 1), OperatedAtServer(folder, 2, agents=1)
     (agent,) = secondary.agents
-    agent.program = [os.environ.get("PREVIOUS") or SERAI]
+    agent.program = [find_previous()]
     near, far = "127.0.1.60", "127.0.0.60"
     with running(primary, secondary):
         for one in (primary, secondary):

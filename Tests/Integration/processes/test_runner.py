@@ -128,6 +128,17 @@ def test_repeats_have_seeds_of_their_own(project):
     assert len(set(project.seeds("first"))) == 3
 
 
+def test_the_release_is_built_only_for_a_group_that_needs_it(project):
+    project.write("chaos/previous", "exit 2")
+    project.write("Tests/Integration/processes/test-mesh", "# needs: previous")
+    assert project.run().returncode == 0
+    assert "the released version can't be built" in project.run("mesh").stderr
+    project.write("chaos/previous", "")
+    assert project.run("mesh").returncode == 0
+    project.write("Tests/Integration/processes/test-first", "# needs: previous")
+    assert "move it out of the core" in project.run().stderr
+
+
 def test_a_misspelt_key_is_refused(project):
     (project.tests / "groups.toml").write_text(PLAN.replace("sources", "source", 1))
     assert "the group mesh has no key source" in project.run("--due").stderr

@@ -1,8 +1,8 @@
 # takes: 50 s
-# needs: consul
+# needs: consul, previous
 """Random sequences give the same results at a client agent, at a server, at Consul's client agent and in the release.
 
-SEQUENCES_MINUTES searches that long, from TEST_SEED on. PREVIOUS=$(chaos/previous) adds the released version.
+SEQUENCES_MINUTES searches that long, from TEST_SEED on.
 """
 
 import contextlib
@@ -12,7 +12,7 @@ import re
 import time
 
 import pytest
-from harness import PRODUCTION, ROOT, Cluster
+from harness import PRODUCTION, ROOT, Cluster, find_previous
 from harness.clusters import merged
 from harness.consuls import ConsulCluster
 from harness.waiting import SEED
@@ -44,10 +44,7 @@ def serai(folder, number, agents, program=None):
 @pytest.fixture
 def table(folder):
     clusters = {"agent": serai(folder, 4, 1), "server": serai(folder, 5, 0)}
-    if program := os.environ.get("PREVIOUS"):
-        clusters["release"] = serai(folder, 6, 1, program)
-        # Its server answers forwarded questions by its own settings.
-        clusters["release"].servers[0].config["dns_config"] = OWN["dns_config"]
+    clusters["release"] = serai(folder, 6, 1, find_previous())
     consul = ConsulCluster(folder / "consul", clusters["agent"], agents=1)
     consul.servers[0].config["node_name"] = "hub"
     consul.agents[0].config = merged(consul.agents[0].config, OWN)

@@ -15,7 +15,7 @@ from .clusters import OPEN, PRODUCTION, Cluster, Setting
 from .interface import READER, Interface
 from .meshes import Instance, Mesh
 from .nodes import Node, Token
-from .processes import ROOT, SERAI, Process, find_program, free_port, run
+from .processes import ROOT, SERAI, Process, find_previous, find_program, free_port, run
 from .proxies import Envoy, Proxy, find_envoy
 from .sockets import converse, listens
 from .waiting import Failed, Load, eventually, stays
@@ -25,6 +25,6 @@ from .workloads import Request, Workload
 __all__ = [
     "OPEN", "PRODUCTION", "READER", "ROOT", "SERAI", "Answer", "Browser", "Cluster", "Connection", "Envoy", "Failed",
     "Instance", "Interface", "Load", "Mesh", "Node", "Page", "Process", "Proxy", "Request", "Setting", "Token",
-    "Workload", "converse", "element", "elements", "eventually", "find_envoy", "find_program", "free_port", "listens",
-    "request", "run", "stays", "tls_context",
+    "Workload", "converse", "element", "elements", "eventually", "find_envoy", "find_previous", "find_program",
+    "free_port", "listens", "request", "run", "stays", "tls_context",
 ]  # fmt: skip

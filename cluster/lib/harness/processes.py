@@ -54,6 +54,11 @@ def find_program(name: str) -> str:
     return run(ROOT / "scripts/fetch-conda", name, timeout=900).stdout.strip()
 
 
+def find_previous() -> str:
+    """The path of the released version, or of the program in PREVIOUS. A test has `previous` in its `# needs:` line."""
+    return os.path.abspath(os.environ.get("PREVIOUS") or run(ROOT / "chaos/previous").stdout.strip())
+
+
 class Process:
     """A program in the background. Its output is appended to `log`.
 

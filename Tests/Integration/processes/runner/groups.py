@@ -86,6 +86,8 @@ def read_plan() -> Plan:
     for name, table in tables.items():
         tests = tuple(read_test(one) for one in matching(table["files"], names) if one in left)
         left.difference_update(test.name for test in tests)
+        if name == CORE and (slow := [test.name for test in tests if "previous" in test.needs]):
+            raise Refused(f"{path}: {slow[0]} needs a build of the released version; move it out of the core")
         patterns = [one for one in table.get("sources", []) if one != OTHERS]
         sources = matching(patterns, folders) + (others if OTHERS in table.get("sources", []) else [])
         inputs = [*harness, *existing(table.get("also", [])), *(folders[one] for one in sources)]

@@ -70,6 +70,9 @@ def fetch(tests: list[Test]) -> pathlib.Path:
         if name == "envoy":
             find = "import sys, harness; harness.find_envoy(*sys.argv[1:])"
             output(failure, sys.executable, "-B", "-c", find, *version.split())
+        elif name == "previous":
+            if not os.environ.get("PREVIOUS"):
+                output("the released version can't be built, see above; or set PREVIOUS", ROOT / "chaos/previous")
         elif name in UNPACKED:
             if UNPACKED[name]:
                 output(failure, ROOT / ".ci/need", *UNPACKED[name])
