@@ -144,6 +144,7 @@ verify: test-all needs-chaos
 	Tests/Integration/envoy-schemas/run
 	Tests/Integration/fuzzers/run --seconds 10
 	Benchmarks/growth
+	LIFECYCLE_OPERATIONS=all TEST_SECONDS=2400 $(PROCESSES) lifecycle
 	chaos/run standard --seconds 180
 
 chaos: needs-chaos build

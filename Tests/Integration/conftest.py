@@ -18,6 +18,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "processes/lib"
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "upgrades/lib"))
 from harness import OPEN, PRODUCTION, Browser, Cluster, Mesh, Node, Setting, find_envoy, harm
 
+pytest.register_assert_rewrite("lifecycle")
+
 NUMBERS = itertools.count(1)
 #: The exit status that forbids a second attempt: see processes/run.
 HARM = 70

@@ -73,11 +73,17 @@ class Cluster:
         for role in ["server"] * setting.servers + ["agent"] * setting.agents:
             self.add(role)
 
+    def next_place(self, role: str) -> tuple[str, int]:
+        """The name of one more node, and the last number of its address."""
+        if role == "server":
+            return f"server-{len(self.servers) + 1}", len(self.servers) + 1
+        return f"{self.agent_name}-{len(self.agents) + 1}", len(self.agents) + 11
+
     def add(self, role: str) -> Node:
         """Configures one more `server` or `agent`. It does not run yet."""
         group = self.servers if role == "server" else self.agents
-        name = f"{role if role == 'server' else self.agent_name}-{len(group) + 1}"
-        host = f"{self.setting.subnet}.{len(group) + (1 if role == 'server' else 11)}"
+        name, last = self.next_place(role)
+        host = f"{self.setting.subnet}.{last}"
         ports = {"server": BASE_PORT - 200, "dns": BASE_PORT + 100}
         if self.setting.tls:
             ports |= {"http": -1, "https": BASE_PORT + 1, "grpc_tls": BASE_PORT + 3}

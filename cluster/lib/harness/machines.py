@@ -87,9 +87,9 @@ class Machine(Node):
 
     def __init__(self, folder: pathlib.Path, config: dict[str, Any], operator: Token, hosts: Sequence[str]) -> None:
         super().__init__(folder, config, operator)
-        self.hosts = hosts
+        self.hosts, self.link = hosts, self.name
         self.program = [*as_user(AGENT), SERAI]
-        self.namespace = new_network(self.name, "switch")
+        self.namespace = new_network(self.link, "switch")
         with self.inside():
             for host in hosts:
                 if ":" in host:
@@ -108,12 +108,21 @@ class Machine(Node):
     def inside(self) -> contextlib.AbstractContextManager[None]:
         return entering(self.namespace)
 
+    def move(self, host: str) -> None:
+        """This IPv4 address replaces all others. The node uses it from its next start."""
+        with self.inside():
+            ip("address flush dev eth0", f"address add {host}/24 dev eth0", f"route replace default via {OUTSIDE}")
+        self.hosts, self.config["bind_addr"] = [host], host
+
     def remove(self) -> None:
-        ip(f"link delete {self}")
+        ip(f"link delete {self.link}")
         os.close(self.namespace)
 
 
 class Machines(Cluster):
+    #: The class of the nodes.
+    machine: type[Machine] = Machine
+
     def __init__(self, folder: pathlib.Path, *arguments: Any, families: Sequence[int] = (4,), **options: Any) -> None:
         """`families` are the versions of IP that the machines have. Nodes use the first one."""
         self.families = families
@@ -136,7 +145,7 @@ class Machines(Cluster):
         server = rf"{NETWORK}.\1" if has_four else rf"[{NETWORK6}\1]"
         config["retry_join"] = [re.sub(r"127\.0\.0\.(\d+)", server, address) for address in config["retry_join"]]
         group = self.servers if role == "server" else self.agents
-        group[-1] = Machine(plain.folder, config, self.operator, hosts)
+        group[-1] = self.machine(plain.folder, config, self.operator, hosts)
         return group[-1]
 
     def __enter__(self) -> Self:

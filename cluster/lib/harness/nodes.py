@@ -252,4 +252,5 @@ class Node:
         return sorted(line for line in done.stdout.splitlines() if not line.startswith(";"))
 
     def resolve(self, name: str, timeout: float = 15) -> Resolution:
-        return resolve(self.host, self.port("dns"), name, timeout)
+        with self.inside():
+            return resolve(self.client_host, self.port("dns"), name, timeout)

@@ -1,0 +1,197 @@
+"""The machines of the deployment, and the small steps of its operator."""
+
+import contextlib
+import itertools
+import json
+import pathlib
+import random
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Self
+
+import backups
+from harness import PRODUCTION, SERAI, Instance, Node, Token, eventually, find_envoy, free_port, run
+from harness.machines import AGENT, Machine, MachineMesh, Machines, as_user
+from workloads import Signer
+
+from .traffic import Traffic
+
+Check = Callable[[], None]
+#: The name in `retry_join`. It resolves to the current servers.
+SERVERS = "servers.test"
+RETAIN = 3
+
+
+class Host(Machine):
+    """Its node has no `node_name`, and so takes the host name."""
+
+    def __init__(self, folder: pathlib.Path, config: dict[str, Any], operator: Token, hosts: Sequence[str]) -> None:
+        super().__init__(folder, config, operator, hosts)
+        self.host_name, self.installed = self.name, SERAI
+        self.join_token = folder / "join.token"
+        self.config["join_token_file"] = str(self.join_token)
+        folder.mkdir()
+
+    def write_config(self) -> pathlib.Path:
+        file = super().write_config()
+        file.write_text(json.dumps({key: value for key, value in self.config.items() if key != "node_name"}, indent=1))
+        return file
+
+    def start(self, *, wait: bool = True) -> None:
+        named = ["unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', self.host_name]
+        self.program = [*named, *as_user(AGENT), self.installed]
+        super().start(wait=wait)
+        if wait:
+            eventually(lambda: self.ask("/v1/agent/ready"), lambda response: response.ok, what=f"{self} is ready")
+
+
+class Deployment(Machines):
+    """Three servers and two client agents at first. `web` and most clients are on agent 1, and `api` is on agent 2."""
+
+    machine = Host
+
+    def __init__(self, folder: pathlib.Path, seed: int, program: str) -> None:
+        self.dice, self.program = random.Random(seed), program
+        self.numbers = itertools.count(1)
+        #: All machines, also the destroyed ones.
+        self.hosts: list[Host] = []
+        #: The machines that exist beside `nodes`, such as those of a drill.
+        self.guests: list[Node] = []
+        self.saved_key, self.store = folder / "keys/cluster.key", folder / "backups"
+        # The packages set `leave_on_terminate` so.
+        super().__init__(folder, PRODUCTION, {"retry_join": [SERVERS], "leave_on_terminate": False})
+        self.mesh, self.signer = MachineMesh(self, find_envoy()), Signer(folder)
+        self.checks: dict[str, Check] = {}
+        #: Threads of uses end when it is set.
+        self.over = threading.Event()
+
+    def __enter__(self) -> Self:
+        (self.folder / "hosts").touch()
+        run("mount", "--bind", self.folder / "hosts", "/etc/hosts")
+        self.publish_servers()
+        return super().__enter__()
+
+    def start(self) -> None:
+        super().start()
+        for host in self.hosts:
+            host.join_token.unlink()
+        self.mesh.use_http()
+        self.api = self.service("api", self.agent(2))
+        self.web = self.service("web", self.agent(1), "api", "shop", "ledger", "vault")
+        self.traffic = Traffic(self, self.web)
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        self.over.set()
+        for workload in self.mesh.workloads:
+            workload.stop()
+        self.agents += self.guests
+        try:
+            super().__exit__(kind)
+        finally:
+            run("umount", "/etc/hosts")
+
+    def unexpected_lines(self) -> list[str]:
+        return [f"{host}: {line}" for host in self.hosts for line in self.logs.unexpected(host.log)]
+
+    def service(self, name: str, node: Node, *upstreams: str) -> Instance:
+        """It has the address of its node, and responds with its name, the path and the header X-Round."""
+        port = free_port()
+        instance = self.mesh.service(
+            name,
+            node,
+            upstreams=upstreams,
+            respond=lambda call: f"{name} {call.path} {call.headers['X-Round']}",
+            Address="",
+            Connect={"SidecarService": {"Port": port, "Checks": [{"Name": "Its service", "AliasService": name}]}},
+        )
+        instance.sidecar_port = port
+        return instance
+
+    # Machines
+
+    def next_place(self, role: str) -> tuple[str, int]:
+        number = next(self.numbers)
+        return f"{role}-{number}", number
+
+    def host(self, node: Node) -> Host:
+        assert isinstance(node, Host)
+        return node
+
+    def add(self, role: str) -> Host:
+        host = self.host(super().add(role))
+        host.installed = self.program
+        if role == "server":
+            host.config |= backups.into(self.store, "2s", RETAIN)
+        self.give_token(host)
+        self.hosts.append(host)
+        return host
+
+    def add_guest(self, role: str) -> Host:
+        host = self.add(role)
+        self.guests.append((self.servers if role == "server" else self.agents).pop())
+        return host
+
+    def give_token(self, host: Host) -> None:
+        role = "server" if host.config.get("server") else "agent"
+        host.join_token.unlink(missing_ok=True)
+        run(self.program, "cluster", "token", "-role", role, "-key", self.saved_key, "-out", host.join_token)
+
+    def destroy(self, *nodes: Node) -> None:
+        """Their addresses are silent from now on."""
+        for node in nodes:
+            node.kill()
+        for node in nodes:
+            self.host(node).remove()
+            next(group for group in (self.servers, self.agents, self.guests) if node in group).remove(node)
+        self.publish_servers()
+
+    def publish_servers(self) -> None:
+        lines = ["127.0.0.1 localhost", *(f"{server.host} {SERVERS}" for server in self.servers)]
+        # One write of a fixed size, so that no node reads an empty file.
+        with (self.folder / "hosts").open("r+") as file:
+            file.write("\n".join(lines).ljust(1000, "\n"))
+
+    def join_servers(self, count: int) -> None:
+        """Returns when they vote."""
+        new = [self.add("server") for _ in range(count)]
+        self.publish_servers()
+        for host in new:
+            del host.config["bootstrap_expect"]
+        start_together(new)
+        for host in new:
+            host.join_token.unlink()
+
+    def some_server(self) -> Host:
+        """The leader half of the time. The seed decides that, although it can't decide an election."""
+        leader = self.leader()
+        follower = self.dice.choice([server for server in self.servers if server is not leader])
+        return self.host(self.dice.choice([leader, follower]))
+
+    def wait_for_voters(self) -> None:
+        def members() -> list[tuple[str, str, bool]]:
+            found = self.any_server().get("/v1/operator/raft/configuration")["Servers"]
+            return sorted((one["Node"], one["Address"].rpartition(":")[0], one["Voter"]) for one in found)
+
+        wanted = sorted((server.name, server.host, True) for server in self.servers)
+        eventually(members, lambda found: found == wanted, what=f"only {self.servers} vote", seconds=60, pause=0.5)
+
+
+def start_together(nodes: Sequence[Node]) -> None:
+    for wait in (False, True):
+        for node in nodes:
+            node.start(wait=wait)
+
+
+@contextlib.contextmanager
+def firewall(inner: Sequence[Node], outer: Sequence[Node]) -> Iterator[None]:
+    """During the block, the inner machines drop all packets of the outer ones."""
+
+    def change(rules: str) -> None:
+        for node in inner if outer else []:
+            with node.inside():
+                run("nft", rules)
+
+    sources = ", ".join(node.host for node in outer)
+    change(f"table ip wall {{ chain in {{ type filter hook input priority 0; ip saddr {{ {sources} }} drop; }}; }}")
+    yield
+    change("delete table ip wall")

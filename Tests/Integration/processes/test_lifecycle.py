@@ -1,0 +1,13 @@
+# takes: 150 s
+# needs: envoy
+# root: each node has a network and a host name of its own
+"""Everything works after each of some routine operations. The seed chooses them.
+
+LIFECYCLE_OPERATIONS names them instead, with commas, or is `all`. LIFECYCLE_MINUTES searches that long.
+"""
+
+from lifecycle.play import play_all
+
+
+def test_a_new_deployment_survives_routine_operations(folder):
+    play_all(folder, length=3)
