@@ -94,9 +94,10 @@ extension AgentCore {
             return self.write(write, at: now)
         }
         let reason = refusals.last?.reason ?? ""
-        if self.sync.nameTaken == nil { self.trace(.nameTaken(reason: reason)) }
         let since = self.sync.nameTaken?.since ?? now
-        self.sync.nameTaken = NameTaken(since: since, reason: reason)
+        let lasts: Bool = now.since(since) >= NameTaken.patience
+        if lasts, self.sync.nameTaken?.isLogged != true { self.trace(.nameTaken(reason: reason)) }
+        self.sync.nameTaken = NameTaken(since: since, reason: reason, isLogged: lasts)
         // The other node's rows will be deleted when it loses the name. So all rows of this node count as missing.
         _ = self.rows.compare(with: nil, comparesOutput: false)
         self.settleConfirmations()

@@ -76,6 +76,10 @@ extension AgentCore {
         var reason: String
         /// False after a write without an answer, because that write may have succeeded.
         var isCertain = true
+        var isLogged: Bool = false
+
+        /// A node that replaces a dead one gets the name within this time, and needs no advice.
+        static let patience: Nanoseconds = .seconds(6)
     }
 
     // MARK: - What is due
