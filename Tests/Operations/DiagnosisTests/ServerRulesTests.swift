@@ -31,6 +31,21 @@ import Testing
                 == #"for host in 10.0.0.1 10.0.0.2; do ssh "$host" sudo systemctl start serai; done"#)
     }
 
+    @Test func theOnlyVoterIsRecoveredIfItWaitsForARemovedServer() {
+        let members = [1, 2].map {
+            ServerStatus.Member(id: "\($0)", name: "s\($0)", address: "10.0.0.\($0):8300", isVoter: true)
+        }
+        for knowsRemoval in [true, false] {
+            var (only, removed) = (ServerStatus(id: "1", name: "s1"), ServerStatus(id: "2", name: "s2"))
+            (only.members, only.folder) = (members, "/data")
+            removed.members = knowsRemoval ? [members[0]] : members
+            var seen = Observations(node: "s1")
+            seen.outcomes = ["": .answered(ServerAnswer(only)), "10.0.0.2:8300": .answered(ServerAnswer(removed))]
+            let command = Report(forStranger: seen)?.findings.first?.command
+            #expect((command == "ssh 10.0.0.1 sudo serai operator raft recover -data-dir /data") == knowsRemoval)
+        }
+    }
+
     @Test func aServerThatReachesNoOtherSaysThatItMayBeTheOneThatIsCutOff() {
         var ward = Ward()
         ward.asked = "s3"

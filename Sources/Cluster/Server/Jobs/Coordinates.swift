@@ -16,6 +16,8 @@ extension Server {
     /// The addresses of the other servers.
     public var otherServers: [String] {
         let members = self.loop.published.withLock { $0.configuration.allMembers }
+        // A server without a log knows only those that its search has reached.
+        if members.isEmpty { return self.connectedAddresses.filter { self.server(at: $0) != nil } }
         return members.filter { $0.id != self.nodeID }.compactMap { self.address(of: $0.id) }
     }
 }

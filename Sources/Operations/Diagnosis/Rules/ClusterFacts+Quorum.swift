@@ -17,6 +17,49 @@ extension ClusterFacts {
 
     private func cutOff(subjects: [String]) -> Finding? {
         self.refusal(subjects: subjects) ?? self.mismatch(subjects: subjects) ?? self.noServer(subjects: subjects)
+            ?? self.notJoined(subjects: subjects)
+    }
+
+    private func notJoined(subjects: [String]) -> Finding? {
+        guard self.hasLeader, case .answered(let own) = self.seen.outcomes[""], own.standing.members.isEmpty else {
+            return nil
+        }
+        return Finding(
+            "no-leader", .critical, subjects: subjects,
+            summary: "The other servers have a leader, but this one has not joined them yet.",
+            remedy: "Joining takes seconds. If this stays, the log says what this server waits for.",
+            command: Words.showLog)
+    }
+
+    /// The only voter has gone back to a time with a second one. That one knows its removal, so it neither votes nor leads.
+    private func waitsForRemovedServer(_ start: String) -> Finding? {
+        let standings: [ServerStatus] = self.seen.answers.map(\.standing)
+        for removed in standings {
+            let voters: [ServerStatus.Member] = removed.members.filter(\.isVoter)
+            guard voters.count == 1, voters[0].id != removed.id,
+                let survivor = standings.first(where: { $0.id == voters[0].id }),
+                let old = survivor.members.first(where: { $0.id == removed.id && $0.isVoter })
+            else { continue }
+            return Finding(
+                "no-leader", .critical, subjects: [],
+                summary:
+                    "\(start) The disk of the only voter is from before the removal of the server at \(old.address), and "
+                    + "waits for its vote.",
+                remedy:
+                    "If this stays, stop the removed server, and run the command. It changes nothing: it shows "
+                    + "what may be lost, and the next step.",
+                command: Words.command(
+                    Shell.line("sudo serai operator raft recover -data-dir \(path: survivor.folder)"),
+                    on: [Words.host(of: voters[0].address)]))
+        }
+        return nil
+    }
+
+    /// True if the server has started again with an empty data directory.
+    private func hasLostLog(_ server: Server) -> Bool {
+        if server.failure?.mismatch == .replaced { return true }
+        return !server.isAlive
+            && self.seen.answers.contains { $0.standing.name == server.name && $0.standing.members.isEmpty }
     }
 
     private func noServer(subjects: [String]) -> Finding? {
@@ -37,6 +80,7 @@ extension ClusterFacts {
 
     private func noLeader(naming name: (Server) -> String) -> Finding {
         let start: String = "There is no leader, so writes and default reads fail."
+        if let finding = self.waitsForRemovedServer(start) { return finding }
         let voters: [Server] = self.voters
         if voters.isEmpty {
             return Finding(
@@ -83,7 +127,7 @@ extension ClusterFacts {
     /// Nil while enough servers can still get their vote back. Only a leader can heal a log or replace a server.
     private func adviceToRecover(naming name: (Server) -> String) -> (remedy: String, command: String)? {
         let left: [Server] = self.voters.filter {
-            $0.standing?.isQuarantined != true && $0.failure?.mismatch != .replaced
+            $0.standing?.isQuarantined != true && !self.hasLostLog($0)
         }
         let sound: [Server] = left.filter { $0.standing != nil }
         guard left.count <= self.voters.count / 2,
