@@ -40,10 +40,12 @@ final class StorageLoop: @unchecked Sendable {
     /// True while a recovery saves the state. The log may be damaged, so nothing reads more of it than it must.
     let isSparing: Atomic<Bool> = Atomic(false)
     let watch: LogWatch
+    /// Runs on the storage thread before a failure ends the process.
+    let beforeExit: Mutex<@Sendable () -> Void> = Mutex({})
     private let directory: String
     private let logger: Logger
     private let report: @Sendable (ReplicaInput) -> Void
-    private let fatal: @Sendable (String) -> Void
+    private let exit: @Sendable (String) -> Void
     private let lastApplied: @Sendable () -> (LogIndex, Term)
     private var waiting: [PersistBatch] = []
     private var isFull = false {
@@ -62,7 +64,13 @@ final class StorageLoop: @unchecked Sendable {
         self.lastApplied = lastApplied
         self.logger = logger
         self.report = report
-        self.fatal = fatal
+        self.exit = fatal
+    }
+
+    private func fatal(_ reason: String) {
+        let step: @Sendable () -> Void = self.beforeExit.withLock { $0 }
+        step()
+        self.exit(reason)
     }
 
     /// Gives the storage to the loop's thread, which closes it when the loop has stopped.
