@@ -1,9 +1,9 @@
 import ClusterAPI
+import Files
 import NodeParts
 import Protocol
 import Raft
 import RaftRecovery
-import Storage
 import Synchronization
 import Units
 
@@ -36,25 +36,45 @@ extension Server {
     /// Leaves the Raft configuration, so that the remaining servers don't have to wait for this one. The last voter
     /// can't leave. After `stop`, the old log is moved aside, so the next start joins as a new server.
     public func leave() async throws(ClusterError) {
-        if self.isAlone { return }
-        let content: [UInt8] = LeftCluster.content(cluster: self.clusterID, addresses: self.otherServers)
-        // A full disk must not keep a server from leaving.
-        try? await self.files.run { [path = self.leavingFile, directory = self.settings.dataDirectory] in
-            let files = PosixFileSystem()
-            try files.write(path, at: 0, content)
-            try files.sync(path)
-            try files.syncDirectory(ServerFiles.logDirectory(directory))
-        }
+        if self.isAlone || self.life.withLock({ $0.hasLeft }) { return }
+        let wasLed: Bool = self.leader != nil
+        await self.writeLeavingFile(servers: [])
         var request = PeerRaftAdmin()
         request.kind = .remove
         request.nodeID = self.nodeID.rawValue
-        do {
-            try await self.raftAdmin(request)
-        } catch {
-            // The answer may have been lost.
-            guard await self.isOutside() == true else { throw error }
+        // Other servers may leave at the same time, and pass the leadership on.
+        let end: Instant = SystemClock.now() + .seconds(20)
+        var attempts: Int = 0
+        while true {
+            do throws(ClusterError) {
+                try await self.raftAdmin(request)
+                break
+            } catch {
+                // The answer may have been lost.
+                let isOutside: Bool? = await self.isOutside()
+                if isOutside == true { break }
+                if self.isAlone { return }
+                attempts += 1
+                guard attempts < 4, SystemClock.now() < end, isOutside == false || self.leader != nil else {
+                    throw error
+                }
+                try? await Task.sleep(nanoseconds: 300_000_000)
+            }
         }
         self.life.withLock { $0.hasLeft = true }
+        // A server that was out before may have writes that the cluster lacks.
+        guard wasLed, self.conflict == nil else { return }
+        let path: String = "\(ServerFiles.logDirectory(self.settings.dataDirectory))/\(LeftCluster.completed)"
+        try? await self.files.run { try OpenFile.replace(path, by: Array(self.clusterID.utf8), via: "\(path).new") }
+    }
+
+    /// - Parameter servers: addresses of the cluster, besides those in the configuration.
+    func writeLeavingFile(servers: [String]) async {
+        let content: [UInt8] = LeftCluster.content(cluster: self.clusterID, addresses: servers + self.otherServers)
+        // A full disk must not keep a server from leaving.
+        try? await self.files.run { [path = self.leavingFile] in
+            try OpenFile.replace(path, by: content, via: "\(path).new")
+        }
     }
 
     /// Nil while nobody can tell.

@@ -28,9 +28,14 @@ final class Departure: Sendable {
     /// True after a request to leave. It waits longer for a server than a signal does.
     var isAsked: Bool { self.state.withLock { $0.isAsked } }
 
-    /// Returns when the node has left. A server without a majority goes on: it may be the last one that answers stale reads.
+    /// Returns when the node has left. A server that can't leave goes on: it may be the last one that answers stale reads.
     func ask() async throws(LocalAgentError) {
-        if case .server(let server) = self.role, let refusal = await server.refusalToLeave() { throw .failed(refusal) }
+        if case .server(let server) = self.role {
+            // A removed server must stop even if the client has gone, so the work has a task of its own.
+            let work: Task<String?, Never> = Task { await self.leaveAndStop(server) }
+            if let failure = await work.value { throw .failed(failure) }
+            return
+        }
         self.state.withLock { $0.isAsked = true }
         self.stop()
         let end = SystemClock.now() + .seconds(45)
@@ -43,12 +48,19 @@ final class Departure: Sendable {
         case .failure(let error): reason = "\(error)"
         case nil: reason = "no response in time"
         }
-        guard case .server = self.role else {
-            throw .failed(
-                "this agent stops, but is still in the catalog (\(reason)). When the servers are back, run on another node: "
-                    + Shell.line("serai force-leave -prune \(self.role.cluster.identity.nodeName)"))
+        throw .failed(
+            "this agent stops, but is still in the catalog (\(reason)). When the servers are back, run on another node: "
+                + Shell.line("serai force-leave -prune \(self.role.cluster.identity.nodeName)"))
+    }
+
+    /// - Returns: why the server keeps running.
+    private func leaveAndStop(_ server: Server) async -> String? {
+        if let refusal = await server.refusalToLeave() { return refusal }
+        do throws(ClusterError) { try await server.leave() } catch {
+            return "this server could not leave, and keeps running (\(error)): run serai leave again"
         }
-        throw .failed("this server stops, but may still be a member (\(reason)): check serai operator raft list-peers")
+        self.stop()
+        return nil
     }
 
     /// - Parameter outage: why no server can be asked, if that is known already.
