@@ -29,7 +29,8 @@ import Testing
     @Test(arguments: ["a//b", "/a//b", "./a/b", "a/x/../b", "a/%2Fb", "%2Fa%2Fb", "a/x/%2E%2E/b"])
     func anOddNameDestroysNoOtherKey(name: String) async {
         let api = await self.store("a/b")
-        if !name.contains("//") { _ = await api.put("/v1/kv/\(name)", "new") }
+        _ = await api.delete("/v1/kv/\(name)?recurse")
+        _ = await api.put("/v1/kv/\(name)" + (name.contains("//") ? "?exact" : ""), "new")
         for query in ["", "", "?recurse"] { #expect(await api.delete("/v1/kv/\(name)\(query)").body == "true") }
         #expect(await api.get("/v1/kv/a/b?raw").body == "old")
     }
@@ -46,6 +47,21 @@ import Testing
             let list = await api.get("/v1/kv/\(prefix)?\(query)").body
             for name in ["kept", "changed", "added"] { #expect(list.ranges(of: name).count == 1, "\(list)") }
         }
+    }
+
+    @Test(arguments: ["/a/b", "a//b", "/a//b", "a///b", "./a/b", "a/./b"])
+    func aDeleteRemovesTheKeyThatItsPathReads(name: String) async {
+        let api = await self.store("a/b", "a/b/c")
+        #expect(await api.get("/v1/kv/\(name)?raw").body == "old")
+        #expect(await api.delete("/v1/kv/\(name)").body == "true")
+        #expect(await api.get("/v1/kv/?keys").body == #"["a/b/c"]"#)
+    }
+
+    @Test(arguments: ["a/x/../b", "a/b/.", "a/%2Fb"])
+    func aNameFromDataDeletesNoOtherKey(name: String) async {
+        let api = await self.store("a/b")
+        _ = await api.delete("/v1/kv/\(name)")
+        #expect(await api.get("/v1/kv/a/b?raw").body == "old")
     }
 
     @Test func treesWithAndWithoutALeadingSlashStayApart() async {

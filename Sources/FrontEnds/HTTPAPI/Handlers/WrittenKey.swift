@@ -106,8 +106,18 @@ extension KeySpelling {
         }
     }
 
+    /// True for `a//b` and `./a/b`. The clean name has all their named parts, and ends with the same one.
+    private var isOnlyJoinedLoosely: Bool {
+        if self.kind == .emptyPart { return true }
+        return self.hasDots && !self.leavesDirectory && self.parts.last?.elementsEqual(".".utf8) == false
+    }
+
     fileprivate func mayReachCleanKey(_ delete: LogKVDelete) -> Bool {
-        guard self.policy == .clean else { return self.kind == .leadingSlash || delete.mode == .deleteCas }
+        guard self.policy == .clean else {
+            if self.kind == .leadingSlash || delete.mode == .deleteCas { return true }
+            // `shop/$BRANCH/db/` with an empty variable must not reach another tree.
+            return delete.mode != .deleteTree && self.isOnlyJoinedLoosely
+        }
         // `a//` and `a/..` must not delete more than they name.
         return delete.mode != .deleteTree || !self.hasDots && !self.written.bytes.suffix(2).elementsEqual("//".utf8)
     }
@@ -121,7 +131,7 @@ extension KeySpelling {
         if self.policy == .clean || delete.mode == .deleteCas { return false }
         // A repeated delete must not go on to the other name.
         if let index = registry.deletionIndex(ofKey: self.written), !exists(self.clean, after: index) { return true }
-        return self.isInWrittenTree(registry)
+        return self.kind == .leadingSlash && self.isInWrittenTree(registry)
     }
 
     /// True if the nearest directory with other keys has them under the leading slash. Its list shows only those.
