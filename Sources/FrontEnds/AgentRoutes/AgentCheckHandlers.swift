@@ -35,7 +35,7 @@ struct AgentCheckHandlers {
 
     func register(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var definition = try request.decode { json throws(JSONError) in
-            let definition: CheckDefinition = try DefinitionDecoder.check(json)
+            let definition: CheckDefinition = try DefinitionDecoder.check(api.usable(ofRegistration: json))
             try DroppedChecks.refuse(inCheck: json)
             return definition
         }

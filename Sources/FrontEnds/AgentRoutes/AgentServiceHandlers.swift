@@ -75,7 +75,7 @@ struct AgentServiceHandlers {
 
     func register(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var definition = try request.decode { json throws(JSONError) in
-            let definition: ServiceDefinition = try DefinitionDecoder.service(json)
+            let definition: ServiceDefinition = try DefinitionDecoder.service(api.usable(ofRegistration: json))
             try DroppedChecks.refuse(inService: json)
             return definition
         }

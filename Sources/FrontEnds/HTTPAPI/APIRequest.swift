@@ -64,6 +64,8 @@ public struct APIRequest: Sendable {
     var fetchesFarRows: Bool = false
     /// True if the rows of the peer in `?peer` answer.
     var readsPeer: Bool = false
+    /// True if no server can serve `?merge-central-config`, so a view shows the proxies as they were registered.
+    var skipsDefaults: Bool = false
     var phase: ReadPhase = .inTask
     /// The number that the client, or the agent that forwarded this write, has given it.
     public var number: RequestNumber?

@@ -48,6 +48,8 @@ public final class HTTPAPI: Sendable {
     public let rateLimiter: RateLimiter
     let limitWarnings = Rarely()
     let levelWarnings = Rarely()
+    let mergeWarnings = Rarely()
+    let fieldWarnings = FieldWarnings()
     /// The requests that wait here for a change.
     let waits: Quota
     /// The connections and streams whose request has left the fast paths, and may wait here or at a server.

@@ -19,7 +19,7 @@ public enum DroppedChecks {
         try self.refuse(inRegistration: json)
         if !self.hasContent(fields["Check"]), !self.hasContent(fields["Checks"]) {
             for name in fields["Interval"] == nil ? ["TTL"] : self.targets {
-                guard case .string(let text)? = fields[name], !text.isEmpty else { continue }
+                guard case .string(let text)? = fields[name], !self.isBlank(.string(text)) else { continue }
                 throw JSONError("json: unknown field \"\(name)\": put it into Check. The check would be dropped")
             }
         }
@@ -31,16 +31,34 @@ public enum DroppedChecks {
     /// For an object that may have `Check` and `Checks`.
     public static func refuse(inRegistration json: JSONValue) throws(JSONError) {
         guard case .object(let written) = json else { return }
+        let fields = JSONFields(written)
+        let hasCheck: Bool = self.hasContent(fields["Check"]) || self.hasContent(fields["Checks"])
+        for (name, field) in self.named(self.strayFields(in: written)) {
+            // A program may also send data of its own, such as `LastCheck`.
+            guard self.isMisspelt(name) || !hasCheck && self.definesCheck(field.value) else { continue }
+            throw self.error(field, meant: field.value.elements.isEmpty ? "Check" : "Checks")
+        }
+    }
+
+    /// The unknown fields that have objects, and a name like `Check`.
+    public static func strayFields(in written: [JSONValue.Field]) -> [JSONValue.Field] {
         let others: [JSONValue.Field] = written.filter {
             self.hasContent($0.value) && !["check", "checks"].contains($0.name.asciiLowercased)
         }
-        for (name, field) in self.named(others) {
-            guard
-                name.hasSuffix("check") || name.hasSuffix("checks") || Spelling.distance(name, "checks") <= 1
-                    || Spelling.distance(name, "check") <= 1
-            else { continue }
-            throw self.error(field, meant: field.value.elements.isEmpty ? "Check" : "Checks")
-        }
+        return self.named(others).filter {
+            $0.name.hasSuffix("check") || $0.name.hasSuffix("checks") || self.isMisspelt($0.name)
+        }.map { $0.field }
+    }
+
+    private static func isMisspelt(_ name: String) -> Bool {
+        Spelling.distance(name, "checks") <= 1 || Spelling.distance(name, "check") <= 1
+    }
+
+    private static func definesCheck(_ value: JSONValue) -> Bool {
+        guard case .object(let written) = value else { return value.elements.contains { self.definesCheck($0) } }
+        let fields = JSONFields(written, snake: true)
+        let names: [String] = self.targets + Array(self.synonyms.keys) + ["CheckID", "Name", "Definition", "Interval"]
+        return names.contains { !self.isBlank(fields[$0] ?? .null) }
     }
 
     /// For the `Service` of a registration in the catalog.
@@ -55,9 +73,10 @@ public enum DroppedChecks {
     public static func refuse(inSession json: JSONValue) throws(JSONError) {
         guard case .object(let written) = json else { return }
         let known: [String] = ["Checks", "NodeChecks", "ServiceChecks"]
-        // A session has the node's own check anyway.
+        // A session has the node's own check anyway. Some programs send a list under two spellings.
+        let kept: [JSONValue] = known.compactMap { JSONFields(written)[$0] }
         let others: [JSONValue.Field] = written.filter { field in
-            field.value.elements.contains { $0 != .string("serfHealth") }
+            field.value.elements.contains { $0 != .string("serfHealth") } && !kept.contains(field.value)
                 && !known.contains { $0.asciiLowercased == field.name.asciiLowercased }
         }
         for (name, field) in self.named(others) {
@@ -72,7 +91,7 @@ public enum DroppedChecks {
         let fields = JSONFields(written, snake: true)
         let empty: [JSONValue?] = [nil, .string(""), .array([])]
         if (self.targets + ["ScriptArgs"]).contains(where: { !empty.contains(fields[$0]) }) { return }
-        for (name, field) in self.named(written) where !field.value.isNull && !empty.contains(field.value) {
+        for (name, field) in self.named(written) where !self.isBlank(field.value) {
             guard
                 let meant = self.synonyms[name]
                     ?? self.targets.first(where: { Spelling.distance(name, $0.lowercased()) == 1 })
@@ -89,9 +108,20 @@ public enum DroppedChecks {
     }
 
     private static func hasContent(_ value: JSONValue?) -> Bool {
-        if case .object(let fields)? = value { return !fields.isEmpty }
-        guard case .object? = value?.elements.first else { return false }
-        return true
+        guard let value, case .object = value.elements.first ?? value else { return false }
+        return !self.isBlank(value)
+    }
+
+    /// True for what a program sends for a structure that it has not filled in.
+    private static func isBlank(_ value: JSONValue) -> Bool {
+        switch value {
+        case .null: true
+        case .bool(let flag): !flag
+        case .number(let text): text == "0"
+        case .string(let text): text.isEmpty || text == "0s"
+        case .array(let items): items.allSatisfy { self.isBlank($0) }
+        case .object(let fields): fields.allSatisfy { self.isBlank($0.value) }
+        }
     }
 
     private static func error(_ field: JSONValue.Field, meant: String) -> JSONError {

@@ -16,7 +16,7 @@ enum CatalogHandlers {
         var ttl = ""
         var register = try request.decode { json throws(JSONError) in
             ttl = try JSONFields(json, type: "structs.RegisterRequest").string("TTL")
-            return try self.decodeRegister(json, datacenter: datacenter)
+            return try self.decodeRegister(api.usable(ofRegistration: json), datacenter: datacenter)
         }
         try self.check(register, datacenter: datacenter)
         if !ttl.isEmpty {
@@ -144,8 +144,7 @@ enum CatalogHandlers {
             deregister.checkID = try fields.string("CheckID")
             datacenter = try fields.string("Datacenter")
             if deregister.serviceID.isEmpty, deregister.checkID.isEmpty {
-                try NodeRemovalGuard.check(
-                    json, node: deregister.node, id: api.newestState?.node(named: deregister.node).value?.id)
+                try NodeRemovalGuard.check(json, node: deregister.node, in: api.newestState)
             }
             return deregister
         }

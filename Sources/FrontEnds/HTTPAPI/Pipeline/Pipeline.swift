@@ -67,6 +67,9 @@ extension HTTPAPI {
             }
             if self.forwarder == nil { try self.checkRates(admitted) }
             admitted.source = .view(found.topic, isCacheHit: found.view.wasThere)
+            if admitted.mergesDefaults {
+                return try await self.answerMerged(admitted, route, viewAge: found.view.view.lastContact)
+            }
             return try await self.handle(admitted, by: route)
         case .handle(let route): return try await self.handle(admitted, by: route)
         }

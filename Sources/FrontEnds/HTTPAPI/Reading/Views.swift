@@ -39,12 +39,11 @@ extension ViewTopic {
 extension APIRequest {
     var mayBeStale: Bool { self.query.has("stale") && !self.query.has("consistent") }
 
-    /// True if a view can answer the request, provided that its route has one. Views don't contain the distances between nodes,
-    /// and those of the catalog have no config entries.
+    /// True if a view can answer the request, provided that its route has one. Views don't contain the distances between nodes.
     var asksForView: Bool { self.asksForView(isFar: self.readsFarView) }
 
     func asksForView(isFar: Bool) -> Bool {
-        guard !self.query.isEmpty, !self.mergesDefaults else { return false }
+        guard !self.query.isEmpty, !(isFar && self.mergesDefaults) else { return false }
         // An agent has no distance to the nodes of another datacenter.
         guard self.query["near"].isEmpty || isFar && self.query["near"] == "_agent" else { return false }
         return self.mayBeStale
@@ -111,11 +110,13 @@ extension HTTPAPI {
         else { return response }
         var request: APIRequest = request
         request.source = .view(topic, isCacheHit: found.wasThere)
+        request.skipsDefaults = true
         return try await self.handle(request, by: route)
     }
 
-    /// The fast path of `topicView`. It is also nil if the view has not arrived yet.
+    /// The fast path of `topicView`. It is also nil if the view has not arrived yet, or may not be enough.
     func readyView(for request: APIRequest, _ route: Route) -> (topic: ViewTopic, view: TopicView)? {
+        if request.mergesDefaults { return nil }
         guard let topic = self.topic(for: request, route), let found = self.cluster.readyView(of: topic),
             request.accepts(found)
         else { return nil }

@@ -2,6 +2,8 @@ import APIModel
 import Units
 
 extension CheckDefinition {
+    static var expectedBodyBytesMax: Int { 256 }
+
     /// Nil if the check is valid. Otherwise the reason, which follows `Invalid check: ` in the error message.
     public func validate() -> String? {
         let polled = self.types.contains { $0 != .ttl && $0 != .alias }
@@ -17,7 +19,9 @@ extension CheckDefinition {
         if self.http.isEmpty, !self.expectedStatus.isEmpty || !self.expectedBody.isEmpty {
             return "ExpectedStatus and ExpectedBody are only for HTTP checks"
         }
-        if self.expectedBody.utf8.count > 256 { return "ExpectedBody can have at most 256 bytes" }
+        if self.expectedBody.utf8.count > Self.expectedBodyBytesMax {
+            return "ExpectedBody can have at most \(Self.expectedBodyBytesMax) bytes"
+        }
         if self.outputMaxSize < 0 { return "MaxOutputMaxSize must be positive" }
         if self.failuresBeforeWarning > self.failuresBeforeCritical {
             return "FailuresBeforeWarning can't be higher than FailuresBeforeCritical"

@@ -197,12 +197,24 @@ struct KVDelete: AsyncParsableCommand {
         var query: [(String, String?)] = KVPath.exactness(of: key)
         if self.recurse { query.append(("recurse", nil)) }
         if self.cas, let index = self.modifyIndex { query.append(("cas", "\(index)")) }
+        // An empty variable in a script deletes everything.
+        var count: Int?
+        if self.recurse, key.isEmpty || key == "/" { count = await self.countAllKeys() }
         let answer = try await self.api.client().demand(
             .DELETE, KVPath.of(key), query: query, failing: "Error! Did not delete key \(key)")
         guard answer.text == "true" else {
             throw CommandFailure("Error! Did not delete key \(key): CAS failed")
         }
         self.api.showDone(self.recurse ? "Success! Deleted keys with prefix: \(key)" : "Success! Deleted key: \(key)")
+        if let count { Output.error("The prefix is empty, so all keys were deleted: \(count)") }
+    }
+
+    /// Nil if the list fails. That does not prevent the deletion.
+    private func countAllKeys() async -> Int? {
+        guard let answer = try? await self.api.client().send(.GET, KVPath.of(""), query: [("keys", nil)]),
+            answer.status == 200
+        else { return nil }
+        return (try? answer.decoded([String].self))?.count
     }
 }
 
