@@ -49,6 +49,7 @@ public final class AgentStorage {
             try file.pragma("synchronous", "FULL", expecting: "2")
             try file.pragma("trusted_schema", "OFF", expecting: "0")
             try file.pragma("journal_size_limit", "\(Self.walBytesMax)")
+            file.keepEmptyWAL()
             if let verdict = try file.text("PRAGMA quick_check(1)"), verdict != "ok" {
                 throw StorageError.corrupt(verdict)
             }

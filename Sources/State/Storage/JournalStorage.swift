@@ -63,6 +63,7 @@ public final class JournalStorage {
             try file.pragma("synchronous", "NORMAL", expecting: "1")
             try file.pragma("trusted_schema", "OFF", expecting: "0")
             try file.pragma("journal_size_limit", "\(4 * Self.spareBytes)")
+            file.keepEmptyWAL()
             // `VACUUM` needs no folder for temporary files then.
             try file.pragma("temp_store", "MEMORY", expecting: "2")
             for table in Self.tables { try file.execute(table) }

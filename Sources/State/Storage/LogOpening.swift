@@ -184,6 +184,7 @@ struct LogOpening {
         let mapped = try file.text("PRAGMA mmap_size") ?? "0"
         if mapped != "0" { throw SQLiteFailure(code: SQLITE_MISUSE, message: "pragma mmap_size is \(mapped), not 0") }
         try file.pragma("journal_size_limit", "\(self.settings.walBytesMax.rawValue)")
+        file.keepEmptyWAL()
         try file.pragma("trusted_schema", "OFF", expecting: "0")
     }
 

@@ -119,6 +119,15 @@ public final class SQLiteFile {
         }
     }
 
+    /// Makes closing empty the write-ahead log instead of deleting it. It needs a `journal_size_limit`.
+    ///
+    /// A copy of the directory then overwrites the log of an earlier copy. SQLite would apply that old log to the newer database.
+    func keepEmptyWAL() {
+        var isKept: CInt = 1
+        // Only a simulated disk lacks this control.
+        _ = sqlite3_file_control(self.connection, "main", SQLITE_FCNTL_PERSIST_WAL, &isKept)
+    }
+
     var isInTransaction: Bool { sqlite3_get_autocommit(self.connection) == 0 }
 
     /// Updates `walPages` after each commit. Call it after `wal_autocheckpoint=0`, because that pragma removes the hook.
