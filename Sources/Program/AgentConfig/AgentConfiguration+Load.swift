@@ -117,6 +117,7 @@ extension AgentConfiguration {
         made.readDeclaredKeys(reader, machine)
         made.attempt { try $0.readDependentKeys(reader) }
         made.attempt { try $0.complete(from: machine) }
+        made.readDataDirectory(reader)
         made.attempt { try $0.readWebUI(reader) }
         made.readCheckTLS(reader)
         made.attempt { try $0.readHTTPS(reader) }
@@ -135,7 +136,8 @@ extension AgentConfiguration {
     /// Stores the value of each key whose row names a property.
     private mutating func readDeclaredKeys(_ reader: ConfigurationReader, _ machine: Machine) {
         for key in ConfigurationKeys.all {
-            guard let setting = key.setting else { continue }
+            guard let strict = key.setting else { continue }
+            let setting: ConfigurationSetting = ConfigurationKeys.wasIgnored(key.path) ? strict.lenient() : strict
             for path in [key.alias, key.path].compactMap({ $0 }) {
                 self.attempt { try setting.store(.init(reader: reader, key: path, machine: machine), &$0) }
             }

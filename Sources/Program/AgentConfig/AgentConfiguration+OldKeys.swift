@@ -72,3 +72,17 @@ extension OldConfigurationKey {
         return ConfigurationValue.nested(self.newer, value).merged(with: layer)
     }
 }
+
+extension ConfigurationKeys {
+    /// The keys and blocks that a released version ignored, and that have an effect now.
+    private static let formerlyIgnored: [String] = [
+        "advertise_addr_wan", "advertise_addr_wan_ipv4", "advertise_addr_wan_ipv6", "advertise_reconnect_timeout",
+        "auto_encrypt.allow_tls", "limits.request_limits", "limits.rpc_max_burst", "limits.rpc_rate",
+        "ports.serf_lan", "translate_wan_addrs",
+    ]
+
+    /// True if a mistake at this path is only a warning, because the files of a released version must still load.
+    static func wasIgnored(_ path: String) -> Bool {
+        self.formerlyIgnored.contains { path == $0 || path.hasPrefix($0 + ".") }
+    }
+}

@@ -31,6 +31,7 @@ struct ConfigurationCleaner {
     }
 
     private mutating func lose(_ path: String, _ problem: AgentConfigurationError) {
+        if ConfigurationKeys.wasIgnored(path) { return self.warnings.append("\(problem); it has no effect") }
         self.problems.append(problem)
         self.lost.append(path)
     }
@@ -121,7 +122,9 @@ struct ConfigurationCleaner {
         }
         let prefix = path.isEmpty ? "" : path + "."
         let near = ConfigurationKeys.nearest(to: field.name.lowercased(), among: keys.names).map { prefix + $0 }
-        self.problems.append(.unknownKey(key: prefix + field.name, nearest: near, place: place))
+        let problem: AgentConfigurationError = .unknownKey(key: prefix + field.name, nearest: near, place: place)
+        if ConfigurationKeys.wasIgnored(path) { return self.lose(path, problem) }
+        self.problems.append(problem)
         if let near { self.lost.append(near) }
     }
 
