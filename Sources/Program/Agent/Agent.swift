@@ -1,4 +1,6 @@
 import AgentConfig
+import AgentLink
+import Diagnosis
 import Files
 import FoundationEssentials
 import Glibc
@@ -24,6 +26,9 @@ public func runAgent(
     _ configuration: AgentConfiguration,
     reload: (@Sendable () throws -> AgentConfiguration)? = nil
 ) async throws {
+    // The caller's process may go on. This is undone last, because the other cleanups wait for the disk, too.
+    let stopDeadline: Mutex<StopDeadline?> = Mutex(nil)
+    defer { stopDeadline.withLock({ $0 })?.cancel() }
     raiseFileLimit()
     AgentLog.level = configuration.logLevel.level
     let isJSON = configuration.logJSON
@@ -40,7 +45,10 @@ public func runAgent(
     NIOSingletons.groupLoopCountSuggestion = configuration.performance.eventLoops
     let started: Mutex<AgentConfiguration> = Mutex(configuration)
     // The deadline counts from the request, which may have to wait for a start or a reload.
-    let requests = LifecycleRequests { StopDeadline(started.withLock { $0 }, logger, outputs) }
+    let requests = LifecycleRequests {
+        let deadline = StopDeadline(started.withLock { $0 }, logger, outputs)
+        stopDeadline.withLock { $0 = deadline }
+    }
     let signals = Signals(configuration, to: requests)
     defer { signals.stop() }
     let reaping: Task<Void, Never> = Task {
@@ -79,6 +87,8 @@ public func runAgent(
         await stop(agent)
         throw error
     }
+    let secondTry: Task<Void, Never>? = retryIfRefusedAsCopy(agent, requests)
+    defer { secondTry?.cancel() }
     while let ending = await requests.next() {
         switch ending {
         case .reload:
@@ -101,6 +111,18 @@ public func runAgent(
     }
 }
 
+/// In a move, the new machine may start shortly before the old one stops. So a refused client agent starts once more.
+///
+/// Further tries would let a clone take over at some restart of its original. A server gets none: its copy may lack entries that
+/// the original has acknowledged.
+private func retryIfRefusedAsCopy(_ agent: RunningAgent, _ requests: LifecycleRequests) -> Task<Void, Never>? {
+    guard case .agent(let link) = agent.node.role else { return nil }
+    return Task {
+        guard (try? await Task.sleep(nanoseconds: 30_000_000_000)) != nil else { return }
+        if link.exclusion?.code == "node-copied" { requests.yield(.restart) }
+    }
+}
+
 /// Raises the limit for open files and connections to the system's hard limit. The default soft limit, usually 1,024,
 /// exists for programs that call `select`, and external clients could use it up.
 private func raiseFileLimit() {
@@ -114,7 +136,7 @@ private func raiseFileLimit() {
 /// A request to stop the agent or to reload its configuration.
 public enum Ending: Sendable {
     case reload
-    /// A server asks for this when its log is to be replaced.
+    /// A server asks for this when its log is to be replaced, and a client agent that may have moved.
     case restart
     case stop(leaving: Bool)
 }

@@ -1,4 +1,4 @@
-# takes: 100 s
+# takes: 140 s
 """Machines are cloned, moved and rolled back. One identity belongs to one of them."""
 
 import shutil
@@ -129,6 +129,17 @@ def test_a_node_moves_at_once_while_its_old_machine_is_silent_and_only_one_goes_
     eventually(lambda: loser.logged(REFUSED))
     eventually(lambda: is_at(winner))
     assert not winner.logged(REFUSED)
+
+
+def test_an_agent_that_starts_before_its_old_machine_stops_needs_no_restart(cluster):
+    original = cluster.agent()
+    moved = clone(cluster, original)
+    moved.start(wait=False)
+    eventually(lambda: moved.logged(REFUSED))
+    original.kill()
+    path = f"/v1/catalog/node/{moved}"
+    eventually(lambda: cluster.leader().get(path)["Node"]["Address"] == moved.host, seconds=90)
+    eventually(lambda: moved.put("/v1/kv/key"))
 
 
 def test_a_rolled_back_agent_leaves_no_check_that_nobody_runs(cluster, folder):

@@ -15,9 +15,10 @@ extension Finding {
         ]
         return Finding(
             "node-copied", .critical, subjects: [name],
-            summary: "The cluster refuses this node, because another machine runs with the same data directory.",
+            summary:
+                "The cluster refuses this node, because another machine runs with the same data directory, or did when this node connected.",
             remedy:
-                "If this machine is the real one, as after a move, stop the other and restart this node. To run both, give this one a node_name of its own"
+                "If this machine is the real one, as after a move, restart this node once the other has stopped. To run both, give this one a node_name of its own"
                 + (isServer ? "" : " and a valid join token") + ", and run the command for a new identity.",
             command: steps.joined(separator: " && "))
     }

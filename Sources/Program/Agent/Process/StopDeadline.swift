@@ -9,7 +9,6 @@ import Units
 final class StopDeadline: Sendable {
     private let isCancelled: Atomic<Bool> = Atomic(false)
 
-    @discardableResult
     init(_ configuration: AgentConfiguration, _ logger: Logger, _ outputs: LogOutputs) {
         // With the default drain time, the reason is logged before systemd's SIGKILL after 90 s.
         let seconds: Int = 80 + Int(configuration.performance.leaveDrainTime.rawValue / 1_000_000_000)
