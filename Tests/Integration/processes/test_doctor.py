@@ -2,8 +2,11 @@
 """`serai doctor` when processes die or hang, with the smallest token. The guide's commands come from its text."""
 
 import functools
+import http.server
 import json
 import signal
+import threading
+import time
 import uuid
 
 import advice
@@ -85,6 +88,25 @@ def test_the_agent_that_is_asked_hangs_or_is_down(cluster, reader):
     agent.kill()
     advice.follow(cluster, agent, doctor.finds(agent, "doctor-failed", token=reader, Summary="connection refused"))
     doctor.is_well(agent, reader)
+
+
+def test_a_busy_agent_gets_more_time(cluster, reader):
+    doctor.is_well(cluster.agent(), reader)
+    report = cluster.agent().ask("/v1/operator/doctor", token=reader).text.encode()
+
+    class Busy(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            time.sleep(6 if "doctor" in self.path else 0)
+            self.send_response(200)
+            self.send_header("Content-Length", str(len(report)))
+            self.end_headers()
+            self.wfile.write(report)
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Busy) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        done = run(SERAI, "doctor", "-http-addr", f"http://127.0.0.1:{server.server_port}", check=False)
+        server.shutdown()
+    assert done.stdout.startswith("All is well")
 
 
 def test_dead_agents_are_one_finding(cluster, reader):

@@ -11,7 +11,7 @@ struct DoctorCommand: AsyncParsableCommand {
         commandName: "doctor", abstract: "Troubleshoots the cluster: finds problems and suggests fixes",
         discussion: """
             Checks quorum, replication lag, disks, clocks, certificates, versions, links, client agents, tokens, proxies, routes and \
-            backups. It works on any node, even without a leader, and finishes within 5 s.
+            backups. It works on any node, even without a leader, and finishes within 5 s. A busy agent gets 30 s.
 
             The token needs operator:read. It sees the proxies and routes of the services that it may read.
 
@@ -21,6 +21,8 @@ struct DoctorCommand: AsyncParsableCommand {
 
     /// The agent needs at most 3.7 s.
     private static let timeLimit: Nanoseconds = .milliseconds(4_200)
+    /// For an agent that is late with its report, but responds to other requests.
+    private static let extraTime: Nanoseconds = .seconds(25)
 
     func run() async throws {
         let report: Report = await self.report()
@@ -43,14 +45,42 @@ struct DoctorCommand: AsyncParsableCommand {
             return Self.failure(
                 nil, "\(error)", remedy: "Mend the flag or the variable.", command: "serai doctor -help")
         }
-        let reply: Result<AgentReply, any Error>? = await within(Self.timeLimit) {
+        return await Self.report(from: client)
+    }
+
+    /// True if the agent serves a request shortly before the time limit. This path needs no token, disk or server.
+    private static func isResponsive(_ client: APIClient) async -> Bool {
+        let responds: Bool? = await within(Self.timeLimit) { () async -> Bool in
+            guard (try? await Task.sleep(nanoseconds: Self.timeLimit.rawValue / 2)) != nil else { return false }
+            return (try? await client.send(.GET, "/v1/")) != nil
+        }
+        return responds == true
+    }
+
+    private static func report(from client: APIClient) async -> Report {
+        let question: Task<Result<AgentReply, any Error>, Never> = Task {
             do { return .success(try await client.send(.GET, "/v1/operator/doctor")) } catch { return .failure(error) }
         }
+        let probe: Task<Bool, Never> = Task { await Self.isResponsive(client) }
+        defer {
+            question.cancel()
+            probe.cancel()
+        }
+        var reply: Result<AgentReply, any Error>? = await within(Self.timeLimit) { await question.value }
+        var isBusy: Bool = false
+        if case .none = reply { isBusy = await probe.value }
+        if isBusy { reply = await within(Self.extraTime) { await question.value } }
         switch reply {
+        case nil where isBusy:
+            return Self.failure(
+                client, "The agent at \(client.base) runs, but has not finished its report in time.",
+                remedy: "Check the load of its machine. Try again, or ask another node with -http-addr.",
+                command: "serai doctor")
         case nil:
             return Self.failure(
                 client, "The agent at \(client.base) does not respond in time.",
-                remedy: "Ask another node with -http-addr. If this one hangs, restart it on its machine.",
+                remedy:
+                    "Its machine may only be busy: try again, or ask another node with -http-addr. Restart this one only if it stays silent.",
                 command: "sudo systemctl restart serai")
         case .failure(let error): return Self.noResponse(error, client)
         case .success(let reply):
