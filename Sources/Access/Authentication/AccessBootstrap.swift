@@ -31,6 +31,24 @@ public struct AccessBootstrap: Sendable {
         registry.document(self.kind, namedExactly: self.name).value?.modifyIndex
     }
 
+    /// True if the leader must create the token of `initial_management`: before the first bootstrap, and after a restore whose
+    /// tokens are all sealed with another key. So a token that an operator has deleted stays deleted.
+    public static func needsInitialToken(_ secret: String, in registry: Registry, _ secrets: TokenSecrets) -> Bool {
+        guard registry.primaryDatacenter == nil,
+            registry.accessToken(withSecretHash: secrets.hash(secret, in: registry)).value == nil
+        else { return false }
+        guard let index = Self.resetIndex(in: registry) else { return true }
+        guard index <= registry.restoreIndex else { return false }
+        let restored: [Document] = registry.documents(AccessToken.kind).value.filter {
+            $0.createIndex <= registry.restoreIndex && $0.name != ReservedID.anonymous
+        }
+        return !restored.isEmpty
+            && restored.allSatisfy { document in
+                guard let token = AccessToken(document) else { return false }
+                return (try? secrets.open(token.sealedSecret, accessor: token.id)) == nil
+            }
+    }
+
     /// - Parameters:
     ///   - accessor: a new id. With the id of an earlier call, this returns the token of that call.
     ///   - description: for the token.

@@ -176,14 +176,16 @@ public final class ServerCallers: CallerDirectory {
         if let caller = self.caller(secret, TokenMark(secret), in: view) { return caller }
         guard await self.awaitCopy(secret) else { throw .unreachable(.overloaded(leaderOnly: false)) }
         if let caller = self.known(token) { return caller }
+        if await self.isCreated(token, after: view.registry), let caller = self.known(token) { return caller }
         if view.registry.documentIndex(AccessToken.kind) > 0 { throw .refused(.unknownToken) }
-        if await self.isCreated(token), let caller = self.known(token) { return caller }
         throw .refused(.notBootstrapped)
     }
 
-    /// Waits for the first token, because programs may use it before the new cluster has created it.
-    private func isCreated(_ token: String) async -> Bool {
-        guard !self.firstSecret.isEmpty, TokenMark(token) == TokenMark(self.firstSecret.exposed) else { return false }
+    /// Waits for the first token, because programs may use it before a new or restored cluster has created it.
+    private func isCreated(_ token: String, after registry: Registry) async -> Bool {
+        guard !self.firstSecret.isEmpty, TokenMark(token) == TokenMark(self.firstSecret.exposed),
+            AccessBootstrap.needsInitialToken(token, in: registry, self.secrets)
+        else { return false }
         for _ in 0..<Self.mostLooks {
             if self.known(token) != nil { return true }
             do { try await Task.sleep(nanoseconds: 25_000_000) } catch { return false }

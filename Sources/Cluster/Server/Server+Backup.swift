@@ -1,3 +1,4 @@
+import AccessPolicy
 import ClusterAPI
 import Cryptography
 import Files
@@ -13,7 +14,7 @@ import Units
 
 /// A backup for a client: the bytes of a snapshot file, followed by a trailer with their SHA-256.
 public final class Backup: Sendable {
-    /// The log index of the state.
+    /// The index of the state, as clients see it.
     public let index: LogIndex
     public let term: Term
     /// The log's time of the state, in nanoseconds since 1970.
@@ -26,7 +27,7 @@ public final class Backup: Sendable {
     private let thread: BlockingThread
 
     init(of registry: Registry, file: BackupFile, thread: BlockingThread) {
-        self.index = registry.appliedIndex
+        self.index = LogIndex(registry.shownIndex)
         self.term = registry.appliedTerm
         self.logTime = registry.newestWallTime
         self.hash = registry.hashes.restorable
@@ -137,13 +138,13 @@ extension Server {
     }
 
     /// Restores any state. The state is made by a function, so that its memory is free before the log brings it back.
-    /// All later indexes are above `indexFloor`, unless that is 0.
+    /// Rows keep their indexes. All later indexes are above those, and above `indexFloor`.
     public func restore(
         stateOf make: () async throws(ClusterError) -> (state: Registry, indexFloor: UInt64)
     ) async throws(ClusterError) {
         var restored = try await self.encode(try await make())
         if restored.hasLinks { try await DocumentStore(self).prepareServers(for: Registry.linksLevel) }
-        if restored.indexFloor > 0 { try await DocumentStore(self).prepareServers(for: Registry.copiesLevel) }
+        restored.indexFloor = try await self.prepareIndexFloor(for: restored)
         _ = try await self.view(.consistent, timeout: .seconds(10))
         try await self.demandRoom(toRestore: restored.pieces.reduce(0) { $0 + $1.count })
         self.noticeRestore()
@@ -154,19 +155,46 @@ extension Server {
         if let origin = restored.origin { try await self.succeed(origin) }
     }
 
+    /// Below its feature level, servers ignore the floor, and lower the indexes that their log has not reached. An upgraded
+    /// cluster keeps its level, and so its way back, unless the backup is ahead of it.
+    private func prepareIndexFloor(for state: EncodedState) async throws(ClusterError) -> UInt64 {
+        let (present, founding): (UInt64, HistoryID?) = try await self.view(.consistent, timeout: .seconds(10)).reading
+        {
+            ($0.shownIndex, $0.founding(ofCluster: self.clusterID))
+        }
+        // This log has gone on from the backup, so it is above all that clients have seen.
+        if state.founding != nil, state.founding == founding, state.index <= present { return 0 }
+        if state.indexFloor > 0 || state.newestMethodIndex > present {
+            try await DocumentStore(self).prepareServers(for: Registry.copiesLevel)
+        } else if state.index > present {
+            do { try await DocumentStore(self).prepareServers(for: Registry.copiesLevel) } catch {
+                self.logger.warning(
+                    "indexes and fencing tokens may fall with this restore", metadata: ["reason": "\(error)"])
+            }
+        }
+        return Registry.restoreFloor(above: max(state.index, state.indexFloor), now: SystemClock.wallTime())
+    }
+
     private struct EncodedState: Sendable {
         var pieces: [[UInt8]] = []
         var hash: [UInt8]
+        var index: UInt64
         var indexFloor: UInt64
+        /// Binding rules and login tokens refer to their auth method by its create index.
+        var newestMethodIndex: UInt64
+        var founding: HistoryID?
         var origin: BackupOrigin?
         var hasLinks: Bool
     }
 
     private func encode(_ made: (state: Registry, indexFloor: UInt64)) async throws(ClusterError) -> EncodedState {
+        let hasDocuments: Bool = made.state.hasDocuments || self.registry.hasDocuments
         let encoded = try? await self.files.run {
-            let state: Registry = made.state.withImportRecord
+            let state: Registry = hasDocuments ? made.state.withImportRecord : made.state
             var encoded = EncodedState(
-                hash: state.hashes.restorable, indexFloor: made.indexFloor,
+                hash: state.hashes.restorable, index: state.shownIndex, indexFloor: made.indexFloor,
+                newestMethodIndex: state.documents(AuthMethod.kind).value.map(\.createIndex).max() ?? 0,
+                founding: state.founding(ofCluster: self.clusterID),
                 origin: BackupOrigin(made.state, cluster: self.clusterID),
                 hasLinks: state.hasLinksDocument || !state.documents(Registry.peeringKind).value.isEmpty)
             state.encodeRows(.restorable, pieceBytes: Self.restorePieceBytes) { bytes in
@@ -185,7 +213,7 @@ extension Server {
         backup next: @Sendable () async throws -> [UInt8]?
     ) async throws(ClusterError) -> (state: Registry, made: UInt64?) {
         try await self.receive(next, on: self.files) {
-            (state: try $0.readArchive($1), made: try $0.time(ofArchive: $1))
+            (state: try $0.readArchive($1).withRelinkedLogins, made: try $0.time(ofArchive: $1))
         }
     }
 

@@ -57,7 +57,7 @@ public struct RestoreComparison {
         }
         let differences = [self.keys] + self.catalog + self.mesh + [ofTokens] + self.access + self.others
         return RestorePreview(
-            index: self.backup.appliedIndex.rawValue, time: RFC3339.format(second: Int(time / 1_000_000_000)),
+            index: self.backup.shownIndex, time: RFC3339.format(second: Int(time / 1_000_000_000)),
             ageSeconds: (self.now - min(self.now, time)) / 1_000_000_000,
             differences: differences.filter { $0 != Difference(kind: $0.kind) },
             unreadable: self.unreadable(tokens: oldTokens.filter { $0.secret == nil }.map(\.name)), ownToken: ownToken,
@@ -165,9 +165,7 @@ public struct RestoreComparison {
         let methods = self.compare("auth methods", Self.methods) {
             ($0.id, $0.name, ((try? $0.opened(self.secrets)) ?? $0).document.body)
         }
-        let rules = self.compare(
-            "binding rules", { $0.documents(BindingRule.kind).value.compactMap { BindingRule($0) } }
-        ) {
+        let rules = self.compare("binding rules", { $0.bindingRules().value }) {
             ($0.id, "\($0.id) of \($0.method)", $0.hashedBytes)
         }
         return [policies, roles, methods, rules]

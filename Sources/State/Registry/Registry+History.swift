@@ -16,7 +16,8 @@ public struct HistoryID: Sendable, Hashable, CustomStringConvertible {
 }
 
 // The id is a document, so servers of all released versions can apply and store it. It has the name of the cluster's id,
-// which `raft recover -new-cluster` changes. Its last eight bytes are the id. Eight bytes before them may say when it was given.
+// which `raft recover -new-cluster` changes. Its last eight bytes are the id. Eight bytes before them may say when it was given,
+// and eight before those may be the founding id.
 extension Registry {
     static let historyKind: String = "history"
 
@@ -33,6 +34,13 @@ extension Registry {
         self.historyBody(ofCluster: cluster)?.dropLast(8).reduce(0) { $0 << 8 | UInt64($1) } ?? 0
     }
 
+    /// The id of the first history that this state descends from. A restore takes it from the backup, and a recovery keeps it.
+    /// A history that an older version has named counts as the first.
+    public func founding(ofCluster cluster: String) -> HistoryID? {
+        guard let body = self.documents.get(documentKey(Self.historyKind, cluster))?.body else { return nil }
+        return HistoryID((body.count < 24 ? body.suffix(8) : body.dropLast(16)).reduce(0) { $0 << 8 | UInt64($1) })
+    }
+
     private func historyBody(ofCluster cluster: String) -> [UInt8]? {
         // A document that is not newer than the last restore has come with the backup.
         guard let document = self.documents.get(documentKey(Self.historyKind, cluster)),
@@ -41,24 +49,33 @@ extension Registry {
         return document.body
     }
 
-    private func historyBody(_ id: UInt64) -> [UInt8] {
-        withUnsafeBytes(of: (self.newestWallTime.bigEndian, id.bigEndian)) { Array($0) }
+    private func historyBody(_ id: UInt64, ofCluster cluster: String) -> [UInt8] {
+        let founding: UInt64 = self.founding(ofCluster: cluster)?.rawValue ?? id
+        return withUnsafeBytes(of: (founding.bigEndian, self.newestWallTime.bigEndian, id.bigEndian)) { Array($0) }
     }
 
     /// Continues this state at a later index, in another history, as if it had been restored there. This is no command: the
     /// result reaches other servers as a snapshot.
-    /// - Parameter level: the lowest feature level from now on.
+    /// - Parameters:
+    ///   - level: the lowest feature level from now on.
+    ///   - now: nanoseconds since 1970.
     public mutating func beginHistory(
-        named id: UInt64, ofCluster cluster: String, at index: LogIndex, term: Term, level: UInt32
+        named id: UInt64, ofCluster cluster: String, at index: LogIndex, term: Term, level: UInt32, now: UInt64
     ) {
+        let (before, clock): (UInt64, UInt64) = (self.shownIndex, Self.clockIndex(at: now))
         self.applyEmpty(at: index, term: term)
+        // Soon after a restore, the jump would pass the clock's index, and the next restore would fall back to that.
+        if clock > before + 1, self.shownIndex > clock {
+            self.indexOffset -= min(self.indexOffset, self.shownIndex - clock)
+        }
         self.featureLevel = max(self.featureLevel, level)
         self.staging = nil
         self.forgetLineage()
         self.noteAllChanged(at: self.shownIndex - 1)
         self.loadDocument(
             Document(
-                kind: Self.historyKind, name: cluster, body: self.historyBody(id), createIndex: self.shownIndex,
+                kind: Self.historyKind, name: cluster, body: self.historyBody(id, ofCluster: cluster),
+                createIndex: self.shownIndex,
                 modifyIndex: self.shownIndex))
         self.documentIndexes.set(ByteKey(Self.historyKind), self.shownIndex)
     }
@@ -68,7 +85,7 @@ extension Registry {
     public func naming(_ id: HistoryID, ofCluster cluster: String) -> Document? {
         guard self.hasDocuments, self.history(ofCluster: cluster) == nil else { return nil }
         return Document(
-            kind: Self.historyKind, name: cluster, body: self.historyBody(id.rawValue),
+            kind: Self.historyKind, name: cluster, body: self.historyBody(id.rawValue, ofCluster: cluster),
             modifyIndex: self.documents.get(documentKey(Self.historyKind, cluster))?.modifyIndex ?? 0)
     }
 }

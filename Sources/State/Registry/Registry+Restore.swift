@@ -35,6 +35,28 @@ extension Registry {
     /// The largest backup that can be restored: 1 GiB.
     public static let largestRestore: UInt64 = 1 << 30
 
+    /// The index above which a cluster continues after a restore.
+    ///
+    /// A backup does not know the indexes that clients saw after it, or after an earlier restore. Only the clock orders
+    /// those histories. So each restore into other servers jumps to the clock's index, and no recovery jumps past it.
+    /// - Parameters:
+    ///   - index: the highest index of the backup.
+    ///   - now: nanoseconds since 1970.
+    public static func restoreFloor(above index: UInt64, now: UInt64) -> UInt64 {
+        let clock: UInt64 = Self.clockIndex(at: now)
+        return clock > index ? clock : min(index, Self.largestIndexFloor) + Self.gapWithoutClock
+    }
+
+    /// Stands in for a clock that is behind the backup.
+    private static let gapWithoutClock: UInt64 = 100_000_000
+
+    /// Counts 100,000 a second since 2020. It never reaches `largestIndexFloor`. Until 2051 it has at most 14 digits, which
+    /// clients in Lua print exactly.
+    static func clockIndex(at now: UInt64) -> UInt64 {
+        let start: UInt64 = 1_577_836_800_000_000_000
+        return (max(now, start) - start) / 10_000
+    }
+
     /// A new restore replaces an unfinished one.
     mutating func applyRestoreBegin(_ begin: LogRestoreBegin, _ context: ApplyContext) throws(CommandFailure) {
         guard begin.totalBytes <= Self.largestRestore else {
@@ -123,7 +145,7 @@ extension Registry {
 
     /// Limits the rows' indexes to that of the restore; lower ones stay. A backup of another cluster may contain
     /// indexes that this log has not reached yet. A later write could then get the same index as an older state of its
-    /// key, and a compare-and-set with the old index would wrongly succeed.
+    /// key, and a compare-and-set with the old index would wrongly succeed. A commit with an index floor leaves nothing to limit.
     private mutating func limitIndexes(to limit: UInt64) {
         for (_, hashed) in self.kv.rows { if let row = limited(hashed.row, to: limit) { self.loadKey(row) } }
         for (_, hashed) in self.sessions.rows { if let row = limited(hashed.row, to: limit) { self.loadSession(row) } }

@@ -14,7 +14,7 @@ public struct Registry: Sendable {
     public internal(set) var newestWallTime: UInt64 = 0
     /// The feature level that all servers of the cluster support; 0 until it is first set. It never falls.
     public internal(set) var featureLevel: UInt32 = 0
-    /// How far the indexes of rows and answers are above the positions in the log. It never falls.
+    /// How far the indexes of rows and answers are above the positions in the log. Only a recovery lowers it.
     public internal(set) var indexOffset: UInt64 = 0
 
     // Keys. `heldKeys` maps a session to its keys. `tombstoneQueue` orders the tombstones by age.

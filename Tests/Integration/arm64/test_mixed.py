@@ -112,9 +112,7 @@ def test_a_backup_moves_to_a_new_cluster(folder, one, other):
     new.servers[0].config["join_token_file"] = server.config["join_token_file"]
     with new:
         server = new.servers[0]
-        # Rows keep their indexes where the log has reached these already.
-        while server.get("/v1/internal/debug/log")["lastIndex"] <= highest_index(before):
-            server.put("/v1/kv/before", "to be replaced")
+        server.put("/v1/kv/before", "to be replaced")
         run(PROGRAMS[other], "snapshot", "restore", backup, env=server.environment())
         new.operate_with(old.operator)
         server.put("/v1/agent/token/dns", {"Token": old.dns_secret})

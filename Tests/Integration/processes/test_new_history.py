@@ -1,6 +1,6 @@
 # takes: 45 s
 # needs: envoy
-"""Client agents keep running while their servers get another history, whose indexes are lower. They must start anew."""
+"""Client agents keep running while their servers get another history. They must start anew."""
 
 import concurrent.futures
 import dataclasses
@@ -29,7 +29,7 @@ def answers_old_index(agent, path, index):
     """A query that waited would outlast the time that the client gives it."""
     answer = agent.ask(f"{path}&index={index}&wait=5m")
     assert answer.ok
-    assert answer.index < index
+    return answer.index
 
 
 def test_a_backup_is_restored_into_new_servers(folder, setting, envoy):
@@ -70,6 +70,8 @@ def test_a_backup_is_restored_into_new_servers(folder, setting, envoy):
                 shutil.rmtree(server.data)
             for server in cluster.servers:
                 server.start(wait=False)
+            # The agents keep their views until somebody uses the empty cluster.
+            eventually(lambda: first.put("/v1/kv/used"))
             assert waiting.result().status in (200, 403)
 
         # The new servers have another CA, and don't know the tokens of the proxies.
@@ -87,8 +89,8 @@ def test_a_backup_is_restored_into_new_servers(folder, setting, envoy):
         eventually(own_rows, lambda rows: rows[0] == {"late"} and rows[1]["disk"] == "warning", what="the agent syncs")
         eventually(lambda: first.get("/v1/agent/connect/ca/roots")["ActiveRootID"] == root, what="the old CA")
         for query in ("stale", "consistent"):
-            answers_old_index(first, f"/v1/catalog/service/db?{query}", old_index)
-        answers_old_index(server, "/v1/catalog/service/db?stale", old_index)
+            assert answers_old_index(first, f"/v1/catalog/service/db?{query}", old_index) > old_index
+        assert answers_old_index(server, "/v1/catalog/service/db?stale", old_index) > old_index
         assert first.ask("/v1/agent/services", token=unsaved).status == 403
         assert "late" in first.get("/v1/agent/services", token=reader)
         web.reaches("api")
@@ -125,4 +127,4 @@ def test_the_disks_of_all_servers_are_set_back(folder, setting):
         resolves_db(agent, "192.0.2.1")
         eventually(lambda: agent.logged(NOTICE), what="the agent says what has happened")
         for query in ("stale", "consistent"):
-            answers_old_index(agent, f"/v1/catalog/service/db?{query}", old_index)
+            assert answers_old_index(agent, f"/v1/catalog/service/db?{query}", old_index) < old_index

@@ -35,7 +35,7 @@ def without_age(answers):
 
 
 def without_indexes(answers):
-    """A row gets a new index when it is encrypted with the newest key, or restored into a shorter log."""
+    """A row gets a new index when it is encrypted with the newest key."""
     for answer in restored(answers):
         rows = answer["body"] if isinstance(answer["body"], list) else [answer["body"]]
         yield {**answer, "body": [{**row, "CreateIndex": 0, "ModifyIndex": 0} for row in rows]}

@@ -2,7 +2,7 @@
 """A new cluster restores the backups of released versions, and serves what they served: see ../upgrades/README.md."""
 
 import pytest
-from answers import highest_index, restored
+from answers import restored
 from releases import RELEASES
 from stored import unpack
 
@@ -19,10 +19,8 @@ def test_either_form_of_a_backup_and_exported_keys(release, folder):
     backups, wanted = folder / "backups", release.answers["single"]
     unpack(release.archives / "backups.tar.xz", backups)
     with release.cluster(folder, None, servers=3) as cluster:
-        # Rows keep their indexes where the log has reached these already.
         server = cluster.servers[0]
-        while server.get("/v1/internal/debug/log")["lastIndex"] <= highest_index(wanted):
-            server.put("/v1/kv/before", "to be replaced")
+        server.put("/v1/kv/before", "to be replaced")
         for name in ["saved.snap", "http.tgz"]:
             cluster.serai("snapshot", "restore", backups / name)
             for each in cluster.servers:

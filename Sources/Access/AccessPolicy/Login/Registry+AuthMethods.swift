@@ -45,4 +45,39 @@ extension Registry {
         guard let token, let index = token.methodIndex else { return token }
         return self.hasAuthMethod(token.method, createdAt: index) ? token : nil
     }
+
+    /// Repairs a backup of a cluster that 0.5.0 or an older version had restored. That restore lowered the create indexes of a
+    /// method, its rules and its tokens to one value, but not the references to the method.
+    public var withRelinkedLogins: Registry {
+        var state: Registry = self
+        for method in self.documents(AuthMethod.kind).value {
+            let index: UInt64 = method.createIndex
+            let rules: [BindingRule] = self.records(BindingRule.self, createdAt: index)
+                .filter { AuthMethod.id(of: $0.method) == method.name }
+            let tokens: [AccessToken] = self.records(AccessToken.self, createdAt: index)
+                .filter { AuthMethod.id(of: $0.method) == method.name }
+            // Lower references belong to deleted methods of the same name.
+            let references: [UInt64] = rules.map(\.methodIndex) + tokens.compactMap(\.methodIndex)
+            guard let former = references.max(), former > index else { continue }
+            for var rule in rules where rule.methodIndex == former {
+                rule.methodIndex = index
+                state.load(record: rule)
+            }
+            for var token in tokens where token.methodIndex == former {
+                token.methodIndex = index
+                state.load(record: token)
+            }
+        }
+        return state
+    }
+
+    private func records<Record: AccessRecord>(_: Record.Type, createdAt index: UInt64) -> [Record] {
+        self.documents(Record.kind).value.filter { $0.createIndex == index }.compactMap { Record($0) }
+    }
+
+    private mutating func load(record: some AccessRecord) {
+        var document: Document = record.document
+        (document.createIndex, document.modifyIndex) = (record.createIndex, record.modifyIndex)
+        self.load(document)
+    }
 }

@@ -16,10 +16,11 @@ extension Registry {
     }
 
     /// The state to restore for this backup. The indexes of the restoring cluster don't show where the backup's gap is. So it
-    /// gets a record, but only if a node that was registered by hand could pass for an imported one.
+    /// gets a record, but only if a node that was registered by hand could pass for an imported one. The restoring cluster
+    /// must support documents.
     public var withImportRecord: Registry {
         // A translation of Consul's backup has applied nothing.
-        guard self.appliedIndex > .zero, self.hasDocuments else { return self }
+        guard self.appliedIndex > .zero else { return self }
         let highest: UInt64 = self.highestImportedIndex
         let isNeeded: Bool = self.allNodes().value.contains {
             $0.createIndex > highest && $0.meta[Registry.markOfAgents] != nil && NodeID(uuid: $0.id) == nil

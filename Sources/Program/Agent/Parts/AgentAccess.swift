@@ -5,6 +5,7 @@ import ClusterAPI
 import Diagnosis
 import Logging
 import Migration
+import Registry
 import Server
 import Units
 
@@ -44,8 +45,10 @@ struct AgentAccess: NodePart {
             self.storage = nil
             let secret = configuration.initialManagementToken
             self.work = {
-                if !secret.isEmpty { await Self.createFirstToken(secret, server, logger) }
-                await LoginWatcher(server: server, callers: callers, logger: logger).run()
+                await withTaskGroup(of: Void.self) { group in
+                    if !secret.isEmpty { group.addTask { await Self.keepFirstToken(secret, server, logger) } }
+                    await LoginWatcher(server: server, callers: callers, logger: logger).run()
+                }
             }
         case .agent(let link):
             let file = StoredRightsFile(configuration, logger)
@@ -61,25 +64,34 @@ struct AgentAccess: NodePart {
         }
     }
 
-    /// The leader creates the token that the configuration names, if there was no bootstrap yet.
-    private static func createFirstToken(_ secret: Secret, _ server: Server, _ logger: Logger) async {
+    /// The leader checks once in each history whether the configured token must be created. Runs until cancelled.
+    private static func keepFirstToken(_ secret: Secret, _ server: Server, _ logger: Logger) async {
+        var checked: UInt64?
         while !Task.isCancelled {
-            if server.isLeader, let view = server.currentView {
-                if AccessBootstrap.resetIndex(in: view.registry) != nil || server.primaryDatacenter != nil { return }
+            if server.isLeader, let registry = server.currentView?.registry, registry.restoreIndex != checked {
                 do throws(ClusterError) {
-                    let accessor = NodeID(random: .random(in: .min ... .max)).uuid
-                    _ = try await AccessBootstrap(server).run(
-                        accessor: accessor, secret: secret.exposed, description: "Initial Management Token",
-                        at: SystemClock.wallTime())
-                    logger.notice("the initial management token was created", metadata: ["accessor": "\(accessor)"])
-                    return
+                    try await Self.createFirstToken(secret, in: registry, server, logger)
+                    checked = registry.restoreIndex
                 } catch {
                     logger.warning(
                         "the initial management token can't be created yet", metadata: ["reason": "\(error)"])
                 }
             }
-            do { try await Task.sleep(nanoseconds: 50_000_000) } catch { return }
+            do { try await Task.sleep(nanoseconds: checked == nil ? 50_000_000 : 500_000_000) } catch { return }
         }
+    }
+
+    private static func createFirstToken(
+        _ secret: Secret, in registry: Registry, _ server: Server, _ logger: Logger
+    ) async throws(ClusterError) {
+        guard server.primaryDatacenter == nil,
+            AccessBootstrap.needsInitialToken(secret.exposed, in: registry, server.tokenSecrets)
+        else { return }
+        let accessor: String = NodeID(random: .random(in: .min ... .max)).uuid
+        _ = try await AccessBootstrap(server).run(
+            accessor: accessor, secret: secret.exposed, description: "Initial Management Token",
+            reset: AccessBootstrap.resetIndex(in: registry), at: SystemClock.wallTime())
+        logger.notice("the initial management token was created", metadata: ["accessor": "\(accessor)"])
     }
 
     private static func slots(

@@ -68,7 +68,8 @@ enum RestoreText {
         if preview.unreadable.contains(where: { $0.kind == "tokens" }) {
             lines.append(
                 "Warning: the backup was made with another cluster key, so all tokens will be lost. To keep the backup's tokens, "
-                    + "restore into servers that were started with its cluster.key.")
+                    + "restore into servers that were started with its cluster.key. If the servers have "
+                    + "acl.tokens.initial_management, they create that token again.")
         }
         switch preview.ownToken {
         case .unused, .kept: break
