@@ -99,6 +99,8 @@ public struct BackupRecord: Sendable, Equatable, Codable {
             var record = restored
             record?.attempt = nil
             record?.unverified = nil
+            // The cluster that has made the backup may still write its series.
+            record?.series = Array(([Self.newSeries()] + (restored?.series ?? [])).prefix(16))
             return record
         }
         let others = (restored?.series ?? []).filter { !record.series.contains($0) }
@@ -151,9 +153,21 @@ public struct BackupRecord: Sendable, Equatable, Codable {
         let older = own.filter { $0.number < new.number }.sorted()
         // Earlier series stay until this one has enough backups of its own.
         let isFull = retain > 0 && older.count { $0.series == new.series } >= retain - 1
-        // The cluster of an earlier series may still run, if this one is a copy of it. So its newest backup stays.
+        // The newest backup of an earlier series may have writes that this state lacks.
         let newest = Dictionary(own.filter { $0.series != new.series }.map { ($0.series, $0) }, uniquingKeysWith: max)
-        let surplus = older.filter { newest[$0.series] != $0 }.dropLast(max(0, retain - 1))
+        let isCopy: Bool = Self.hasActiveSeries(among: own, beside: new)
+        let surplus = older.filter { $0.series == new.series || !isCopy && newest[$0.series] != $0 }.dropLast(
+            max(0, retain - 1))
         return (isFull ? surplus : []) + failed.filter { $0.series == new.series }.sorted()
+    }
+
+    /// True if the cluster of an earlier series may still run, and so owns all earlier ones. Such a series has a backup among
+    /// those of this one, or has missed fewer than three of its own.
+    private static func hasActiveSeries(among stored: Set<BackupName>, beside new: BackupName) -> Bool {
+        var series: [String: [BackupName]] = Dictionary(grouping: stored.sorted(), by: \.series)
+        let first: BackupName = series.removeValue(forKey: new.series)?.first ?? new
+        // A series that has just begun has the interval of the one before it.
+        let interval: Int = series.values.flatMap { zip($0.dropFirst(), $0).map { $0.time - $1.time } }.max() ?? 0
+        return series.values.joined().contains { $0.number >= first.number || new.time - $0.time <= 3 * (interval + 1) }
     }
 }

@@ -107,9 +107,10 @@ def test_new_servers_leave_the_old_backups_until_one_is_restored(folder):
         cluster.expect("ACL not found")
         server.serai("snapshot", "restore", old[-1])
         assert server.get("/v1/kv/kept?raw") == 99
-        # One of them may have begun before the restore.
+        # Each earlier series must have missed three of its backups.
+        eventually(lambda: [path for path in old if path.exists()] == old[-1:])
         wait_for_more(server, 3)
-        assert [path for path in old if path.exists()] == old[-1:]
+        eventually(lambda: len(backups(store)) == 4)
         reload(cluster, into(store, "1h", retain=2))
         # The newest of the old servers and that of the empty ones stay.
         eventually(lambda: [number(path) for path in backups(store)[2:]] == [last(server) - 1, last(server)])

@@ -47,7 +47,9 @@ struct RetentionTests {
         let earlier = [self.name(1, series: "bbbbbbbb"), self.name(2, series: "eeeeeeee")]
         let stored = earlier + [self.name(3, series: "bbbbbbbb"), self.name(4, series: "eeeeeeee")]
         #expect(self.record.outdated(among: stored, by: self.name(5), retain: 2).isEmpty)
-        #expect(self.record.outdated(among: stored + [self.name(5)], by: self.name(6), retain: 2) == earlier)
+        #expect(
+            self.record.outdated(among: stored + [self.name(5)], by: self.name(6, time: 4_000_000_000), retain: 2)
+                == earlier)
     }
 
     @Test mutating func aCopyOfAClusterLeavesTheNewestBackupOfItsOriginal() {
@@ -56,6 +58,25 @@ struct RetentionTests {
             let stored = [self.name(1), self.name(number, series: "bbbbbbbb")]
             #expect(self.record.outdated(among: stored, by: self.name(3), retain: 1) == [self.name(1)])
         }
+    }
+
+    @Test(arguments: [10, 600, 3600, 50_000], [1, 2, 30])
+    func aCopyDeletesTheBackupsOfItsOriginalOnlyAfterThatHasStopped(interval: Int, retain: Int) {
+        var copy = self.record
+        copy.series = ["aaaaaaaa", "bbbbbbbb"]
+        var stored: [BackupName] = []
+        let (start, stop) = (20_000, 20_000 + max(15_000, 3 * interval))
+        for time in stride(from: 0, to: stop + 15_000 + 32 * interval, by: 10) {
+            if time < stop, time.isMultiple(of: 3600) {
+                stored.append(self.name(copy.nextNumber(among: stored), time: time, series: "bbbbbbbb"))
+            }
+            guard time > start, time.isMultiple(of: interval) else { continue }
+            let new = self.name(copy.nextNumber(among: stored), time: time)
+            let outdated = copy.outdated(among: stored, by: new, retain: retain)
+            #expect(time >= stop || outdated.allSatisfy { $0.series == new.series })
+            stored = stored.filter { !outdated.contains($0) } + [new]
+        }
+        #expect(stored.count == retain + 1)
     }
 
     @Test func aHugeNumberInTheStoreIsPassedOver() {
@@ -67,7 +88,9 @@ struct RetentionTests {
         (restored.attempt, restored.unverified) = (.init(id: 1, server: "s1", time: 0), 5)
         #expect(
             BackupRecord.afterRestore(restored, known: self.record)?.series.dropFirst() == ["bbbbbbbb", "aaaaaaaa"])
-        #expect(BackupRecord.afterRestore(restored, known: nil) == BackupRecord(series: "bbbbbbbb", since: 0))
+        var alone = BackupRecord.afterRestore(restored, known: nil)
+        #expect(alone?.series.removeFirst() != "bbbbbbbb")
+        #expect(alone == BackupRecord(series: "bbbbbbbb", since: 0))
         #expect(BackupRecord.afterRestore(nil, known: self.record) == self.record)
     }
 }
