@@ -55,15 +55,22 @@ extension AgentLink {
 
     /// Stores the recovery that this agent has heard of, so that it never goes back to a server from before it.
     func storeGeneration() {
-        guard let heard = self.generations.newest else { return }
-        self.logger.notice("this agent follows \(heard), and no longer uses servers from before it")
-        self.state.withLock { $0.core.candidates.give(heard.survivor.address) }
         let stored = GenerationFiles(in: self.settings.dataDirectory)
-        self.store("\(heard)", failureLevel: .error) { try stored.write(self.generations.newest ?? heard, to: .newest) }
+        self.store(self.generations.newest?.description ?? "a generation", failureLevel: .error) {
+            if let newest = self.generations.newest {
+                try stored.write(newest, to: .newest)
+            } else {
+                try stored.remove(.newest)
+            }
+        }
+        guard let heard = self.generations.newest else { return }
+        self.logger.notice(
+            "this agent follows \(heard), and no longer uses servers from before it, unless they have kept serving")
+        self.state.withLock { $0.core.candidates.give(heard.survivor.address) }
     }
 
     /// Writes in the background. `stop` waits for it.
-    private func store(_ subject: String, failureLevel: Logger.Level, _ write: @escaping @Sendable () throws -> Void) {
+    func store(_ subject: String, failureLevel: Logger.Level, _ write: @escaping @Sendable () throws -> Void) {
         @Sendable func report(_ error: any Error) {
             self.logger.log(level: failureLevel, "a restart will forget \(subject)", metadata: ["reason": "\(error)"])
         }

@@ -14,9 +14,9 @@ extension AgentLink: NodeAPI, RequestForwarder {
     public var answerer: ClusterAnswerer { .elsewhere(self) }
 
     /// Returns the server in use for one more call, and counts the call.
-    private func serverForCall() -> (pool: PeerPool, server: String)? {
+    private func server(for request: PeerRequest) -> (pool: PeerPool, server: String)? {
         self.state.withLock { state in
-            guard let connections = state.connections, let server = state.server else { return nil }
+            guard let connections = state.connections, let server = state.server(for: request) else { return nil }
             state.calls += 1
             return (connections.pool, server)
         }
@@ -45,7 +45,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
         request.propose.envelope = envelope
         var attempts = Attempts(now: SystemClock.now(), timeout: timeout)
         while true {
-            if let (pool, server) = self.serverForCall() {
+            if let (pool, server) = self.server(for: request) {
                 let remaining = attempts.deadline.since(SystemClock.now())
                 let outcome: ProposeOutcome
                 do throws(TransportError) {
@@ -55,7 +55,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
                 }
                 if let result = try attempts.judge(outcome) { return result }
             }
-            try await self.pause(&attempts)
+            try await self.pause(&attempts, of: request)
         }
     }
 
@@ -68,11 +68,17 @@ extension AgentLink: NodeAPI, RequestForwarder {
     }
 
     /// Like `Attempts.pause`, but the error says whether a server or the servers' leader is missing.
-    private func pause(_ attempts: inout Attempts) async throws(ClusterError) {
-        let (hasServer, changes): (Bool, LogIndex) = self.state.withLock { ($0.server != nil, $0.changes) }
+    private func pause(_ attempts: inout Attempts, of request: PeerRequest) async throws(ClusterError) {
+        let (hasServer, changes): (Bool, LogIndex) = self.state.withLock {
+            ($0.server(for: request) != nil, $0.changes)
+        }
         if !hasServer, !self.isStopping {
             _ = await self.serverChanges.wait(for: [], after: changes, timeout: attempts.end.since(SystemClock.now()))
-            if self.state.withLock({ $0.server != nil }), !Task.isCancelled, SystemClock.now() < attempts.end { return }
+            if self.state.withLock({ $0.server(for: request) != nil }), !Task.isCancelled,
+                SystemClock.now() < attempts.end
+            {
+                return
+            }
         }
         if self.isStopping { throw .shuttingDown }
         do throws(ClusterError) {
@@ -108,7 +114,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
                     try await self.exchange(numbered.call, attempts, mayRepeat: numbered.mayRepeat, after: first))
             }
         }
-        guard let (pool, server) = self.serverForCall(),
+        guard let (pool, server) = self.server(for: numbered.call),
             let connection = try? pool.connection(to: server, for: numbered.call.traffic)
         else {
             return goOn(nil)
@@ -185,7 +191,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
             if case .dns = request.kind, self.state.withLock({ $0.core.isAway }) { throw self.withoutServer }
             var outcome = first
             first = nil
-            if outcome == nil, let (pool, server) = self.serverForCall() {
+            if outcome == nil, let (pool, server) = self.server(for: request) {
                 let remaining = attempts.deadline.since(SystemClock.now())
                 do throws(TransportError) {
                     outcome = .success(
@@ -217,7 +223,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
                 }
             case nil: break
             }
-            try await self.pause(&attempts)
+            try await self.pause(&attempts, of: request)
         }
     }
 
@@ -253,7 +259,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
     public var peerNames: [String] { self.state.withLock { $0.peers } }
     public var primaryDatacenter: String? { self.state.withLock { $0.primary.isEmpty ? nil : $0.primary } }
 
-    public var isInCatalog: Bool { self.state.withLock { $0.core.isInCatalog } }
+    public var isInCatalog: Bool { self.state.withLock { $0.standIn?.isInCatalog ?? $0.core.isInCatalog } }
     /// True once a server has had this node as failed when this process asked for a lease.
     public var hasFailed: Bool { self.state.withLock { $0.hasFailed } }
 
@@ -280,7 +286,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
 
     /// Sends one request to the server in use, without a retry. Returns any answer.
     func ask(_ request: PeerRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerResponse {
-        guard let (pool, server) = self.serverForCall() else { throw self.withoutServer }
+        guard let (pool, server) = self.server(for: request) else { throw self.withoutServer }
         do throws(TransportError) {
             return try await pool.call(request, to: server, timeout: timeout)
         } catch {

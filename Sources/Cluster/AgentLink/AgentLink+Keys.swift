@@ -81,7 +81,8 @@ extension AgentLink {
         let joined = try await JoinClient.join(
             places.found, proof: try await settings.proof(), name: settings.nodeName, nodeID: self.nodeID,
             key: self.key,
-            wishes: settings.servedNames, former: present.certificateDER, group: self.group,
+            wishes: settings.servedNames, former: present.certificateDER, isDrill: self.settings.isDrill,
+            group: self.group,
             settings: settings.transport, logger: self.logger)
         // An old token may still lie in the file, and whoever has the old key can pose as a server for it.
         guard

@@ -86,11 +86,16 @@ extension AgentLink {
             Task { inputs.yield(.lookedUp(number, await ResolvedAddresses.of([name]).found)) }
         case .askLease(let address, let isFirst, let number):
             Task { inputs.yield(.answered(number, await self.askLease(of: address, isFirst: isFirst, connections))) }
-        case .close(let address): connections.pool.close(address)
+        case .close(let address):
+            if self.state.withLock({ $0.standIn?.address != address && $0.core.retiring[address] == nil }) {
+                connections.pool.close(address)
+            }
         case .announce(let event):
             if case .using(let address) = event {
                 self.logger.info("using a server", metadata: ["address": "\(address)"])
+                self.state.withLock { $0.dismissStandIn() }
             }
+            if event == .away { self.storeHome() }
             for observer in observers { observer(event) }
             if case .renewed = event { break }
             self.wakeCalls()
@@ -110,7 +115,18 @@ extension AgentLink {
         if let coordinate = self.coordinates.coordinate { request.leaseKeep.coordinate = coordinate.message }
         do throws(TransportError) {
             let time: Nanoseconds = self.state.withLock { $0.core.answerTime }
-            var response: PeerResponse = try await connections.pool.callNotingLoad(request, to: address, timeout: time)
+            var response: PeerResponse
+            do throws(TransportError) {
+                response = try await connections.pool.callNotingLoad(request, to: address, timeout: time)
+            } catch {
+                self.noteNoLease(at: address, error)
+                throw error
+            }
+            if response.error.isEmpty {
+                try self.demandHome(response, at: address, connections.pool)
+            } else {
+                self.noteNoLease(at: address, nil)
+            }
             if !response.ack.moveTo.isEmpty, self.state.withLock({ $0.singleAttempts > 0 }) { response.ack.moveTo = "" }
             if response.ack.hasFailed_p { self.state.withLock { $0.hasFailed = true } }
             let servers: [String] = Array(response.ack.servers.prefix(32))
@@ -166,6 +182,7 @@ extension AgentLink {
         var (wanted, wasInCatalog): (ServedNames?, Bool) = (nil, false)
         for await (server, learnsServers) in self.maintenanceRequests.stream {
             if learnsServers { await self.learnServers(connections, from: server) }
+            await self.lookForFormerCluster()
             let credentials: NodeCredentials = connections.security.credentials
             let names: ServedNames =
                 wanted

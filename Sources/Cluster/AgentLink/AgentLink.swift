@@ -35,6 +35,9 @@ public final class AgentLink: Sendable {
     let credentialNotices = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     let nodeID: NodeID
     let generations: GenerationGate
+    /// The wall clock minus `SystemClock.now`, at the start.
+    let clockOrigin: UInt64 = SystemClock.wallTime() &- SystemClock.now().rawValue
+    let homeWarnings = LogThrottle()
     private let identities: IdentityGuard
     /// Each input answers a directive or reports the end of a connection, so there are few.
     let inputs: (stream: AsyncStream<Input>, continuation: AsyncStream<Input>.Continuation) =
@@ -49,6 +52,9 @@ public final class AgentLink: Sendable {
         /// The parts that need a certificate. Nil until the agent has one.
         var connections: Connections?
         var core: LinkCore
+        var home: HomeCluster
+        var standIn: StandIn?
+        var nextLookBack: Instant = .start
         var calls: UInt64 = 0
         var changes: LogIndex = .zero
         var tasks: [Task<Void, Never>] = []
@@ -81,6 +87,11 @@ public final class AgentLink: Sendable {
 
         /// The server in use.
         var server: String? { self.isStopping || self.hasGivenUp ? nil : self.core.server }
+
+        func server(for request: PeerRequest) -> String? {
+            if self.isStopping || self.hasGivenUp { return nil }
+            return self.core.server ?? self.standIn.flatMap { request.suitsStandIn ? $0.address : nil }
+        }
     }
 
     struct Connections: Sendable {
@@ -89,7 +100,8 @@ public final class AgentLink: Sendable {
     }
 
     private init(
-        _ settings: AgentLinkSettings, _ files: AgentFiles, saved: SavedViews?, thread: BlockingThread?,
+        _ settings: AgentLinkSettings, _ files: AgentFiles, saved: SavedViews?, home: HomeCluster.Stored = .init(),
+        thread: BlockingThread?,
         group: any EventLoopGroup, logger: Logger
     ) {
         self.identity = LocalIdentity(
@@ -107,7 +119,7 @@ public final class AgentLink: Sendable {
         self.key = files.key
         self.formerCertificate = files.formerCertificate
         self.nodeID = files.nodeID
-        self.generations = GenerationGate(newest: files.generation)
+        self.generations = GenerationGate(newest: files.generation, wallTime: SystemClock.wallTime)
         self.generations.ignored = files.shutOut
         self.identities = IdentityGuard(host: settings.advertiseAddress, advice: Self.findingAsCopy(settings).logLine)
         var candidates = ServerCandidates(given: settings.join.shuffled())
@@ -116,7 +128,8 @@ public final class AgentLink: Sendable {
             candidates: candidates, position: saved?.position ?? HistoryPosition(), seed: .random(in: .min ... .max))
         // Nothing vouches for the stored cross certificates, so an agent that may have some fetches them once more.
         let trust: WantedTrust = WantedTrust(doubtsFiles: files.credentials?.keyNumber ?? 0 > 1)
-        self.state = Mutex(State(core: core, trust: trust, written: files.servers))
+        let home = HomeCluster(home, datacenter: settings.datacenter, at: SystemClock.wallTime())
+        self.state = Mutex(State(core: core, home: home, trust: trust, written: files.servers))
     }
 
     /// Reads the data directory and continues in the background: it requests a certificate if there is none, and
@@ -132,7 +145,9 @@ public final class AgentLink: Sendable {
             let files = try await thread.run { try AgentFiles.open(settings, logger) }
             let file: ViewsFile = ViewsFile(in: settings.dataDirectory, key: files.key)
             let saved: SavedViews? = try await thread.run { file.read(logger) }
-            let link = AgentLink(settings, files, saved: saved, thread: thread, group: group, logger: logger)
+            let home: HomeCluster.Stored = try await thread.run { Self.readHome(in: settings.dataDirectory, logger) }
+            let link = AgentLink(
+                settings, files, saved: saved, home: home, thread: thread, group: group, logger: logger)
             link.generations.observe { [weak link] in link?.storeGeneration() }
             if let credentials = files.credentials { try link.use(credentials) }
             link.begin()
@@ -184,6 +199,7 @@ public final class AgentLink: Sendable {
         for task in tasks { await task.value }
         await self.settings.search?.stop()
         await self.state.withLock { $0.saving }?.value
+        self.storeHome()
         await self.files?.drain()
         self.lock.withLock { $0 = nil }
     }
@@ -198,7 +214,9 @@ public final class AgentLink: Sendable {
 
     public func observeCopies(_ observer: @escaping @Sendable () -> Void) { self.identities.observePings(observer) }
 
-    public var exclusion: Finding? { self.identities.refusal.map { _ in Self.findingAsCopy(self.settings) } }
+    public var exclusion: Finding? {
+        self.identities.refusal.map { _ in Self.findingAsCopy(self.settings) } ?? self.findingOfEmptyCluster
+    }
 
     private static func findingAsCopy(_ settings: AgentLinkSettings) -> Finding {
         .copy(named: settings.nodeName, in: settings.dataDirectory, isServer: false)
@@ -219,7 +237,8 @@ public final class AgentLink: Sendable {
             let security = try TransportSecurity(credentials)
             let local = LocalPeer(
                 featureLevel: NodeProtocol.featureLevel, datacenter: self.settings.datacenter,
-                generations: self.generations, identities: self.identities)
+                generations: self.generations, identities: self.identities,
+                clusters: ClusterGate(datacenter: self.settings.datacenter, isDrill: self.settings.isDrill))
             let pool = try PeerPool(
                 security: security, local: local, group: self.settings.clusterLoops ?? self.group,
                 clientGroup: self.group, settings: self.settings.transport,
@@ -277,6 +296,7 @@ public final class AgentLink: Sendable {
         let joined = try await JoinClient.join(
             addresses, proof: try await self.latestSettings().proof(), name: self.settings.nodeName,
             nodeID: self.nodeID, key: self.key, wishes: self.settings.servedNames, former: self.formerCertificate,
+            isDrill: self.settings.isDrill,
             group: self.group,
             settings: self.settings.transport, logger: self.logger)
         let directory = self.settings.dataDirectory

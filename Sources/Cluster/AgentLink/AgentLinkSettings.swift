@@ -10,6 +10,8 @@ public struct AgentLinkSettings: Sendable {
     public var dataDirectory: String
     public var nodeName: String
     public var datacenter = "dc1"
+    /// True if this node talks only to other nodes of a drill.
+    public var isDrill: Bool = false
     public var advertiseAddress: String
     public var serverPort = 8300
     /// Where clients reach the HTTP API of this agent, for its certificate.

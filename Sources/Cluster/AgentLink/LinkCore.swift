@@ -200,6 +200,11 @@ public struct LinkCore: Sendable {
         return self.tick(at: now)
     }
 
+    /// Closes the connection to a server that is not in use, after its pending requests have had some time.
+    mutating func retire(_ address: String, at now: Instant) {
+        if address != self.server { self.retiring[address] = now + Self.farewell }
+    }
+
     // MARK: - The server in use
 
     mutating func nextNumber() -> UInt64 {

@@ -9,6 +9,7 @@ public enum OperatorRequest: Codable, Sendable {
     /// `ticket` is that of the last look. So a request that was left behind can't take effect later.
     case recover(ticket: UInt64, invited: [UInt64])
     case rejoin(ticket: UInt64)
+    case takeOver(ticket: UInt64, isConfirmed: Bool)
 }
 
 public enum OperatorAnswer: Codable, Sendable {
@@ -16,6 +17,7 @@ public enum OperatorAnswer: Codable, Sendable {
     /// Older versions keep no copy of the log.
     case recovered(kept: UInt64, copy: String?)
     case putAside(path: String)
+    case takeOver([TakenServer])
     case failed(String)
 }
 

@@ -138,7 +138,7 @@ public struct Survey: Codable, Sendable {
         } catch {
             if case .refused(_, _, let code) = error {
                 survey.refusing = [address]
-                survey.isRemoved = code == .removed || code == .outlived
+                survey.isRemoved = [.removed, .outlived, .mayReturn].contains(code)
                 if code == .serverBeforeRecovery || code == .serverOldKey { survey.outdated = [address] }
             } else if case .unreachable(_, _, .node) = error {
                 survey.refusing = [address]

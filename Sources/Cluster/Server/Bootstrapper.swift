@@ -1,4 +1,5 @@
 import Admission
+import ClusterAPI
 import FoundationEssentials
 import Logging
 import NodeParts
@@ -42,6 +43,8 @@ final class Bootstrapper: Sendable {
         var leavingFiles: [String]?
         /// The leader's last reason not to add this server, and how often it was given in a row.
         var refusal: (text: String, count: Int) = ("", 0)
+        /// The last refusal by a server of another datacenter or generation.
+        var mismatch: (text: String, at: Instant)?
     }
 
     /// Used only on the blocking thread, so that each decision is durable before the next one.
@@ -212,6 +215,8 @@ final class Bootstrapper: Sendable {
         // A spare address counts only if a server answers there.
         let others = listed.isEmpty ? answers.map(\.address) : listed
         let seesCluster = answers.contains(where: \.hasConfiguration_p)
+        // New servers that all lack the datacenter must not found a cluster beside the one that refuses them.
+        if let mismatch = self.mismatch, !seesCluster { return .wait(mismatch) }
         if let recovered = self.generations.newest, !seesCluster {
             return .wait(
                 "no reachable server continues from \(recovered). If all of them are lost, stop all servers, and remove "
@@ -274,6 +279,8 @@ final class Bootstrapper: Sendable {
         } catch {
             switch error {
             case .thisNode: self.noteOwn(address)
+            case .refused(_, let reason, .otherCluster):
+                self.shown.withLock { $0.mismatch = (reason, SystemClock.now()) }
             default: self.logger.debug("no response", metadata: ["address": "\(address)", "reason": "\(error)"])
             }
             return nil
@@ -285,6 +292,18 @@ final class Bootstrapper: Sendable {
     /// The reason that the leader has given for some seconds, if it does not add this server.
     var refusal: String? {
         self.shown.withLock { $0.refusal.count >= 10 && !$0.refusal.text.isEmpty ? $0.refusal.text : nil }
+            ?? self.mismatch
+    }
+
+    var triedAddresses: [String] { self.shown.withLock { $0.others }.filter { (try? PeerAddress($0)) != nil } }
+
+    private var mismatch: String? {
+        let advice: String? = self.generations.newest.map {
+            ". This server waits for the cluster of \($0). To join the other, remove \(self.settings.dataDirectory)/generation"
+        }
+        return self.shown.withLock { $0.mismatch }.flatMap {
+            SystemClock.now().since($0.at) < .seconds(5) ? $0.text + (advice ?? "") : nil
+        }
     }
 
     /// Asks an existing cluster to add this server. Returns true when that has happened and the cluster sends messages

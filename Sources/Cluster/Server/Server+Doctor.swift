@@ -32,6 +32,7 @@ extension Server {
         standing.damagedSnapshot = self.snapshotLoop.watch.damage
         if self.life.withLock({ $0.hasLostWrites }) { standing.hasLostWrites = true }
         if published.conflict != nil { standing.hasConflict = true }
+        if self.settings.isDrill { standing.isDrill = true }
         standing.damagedLog = self.storageLoop.watch.damage
         (standing.folder, standing.isFull) = (self.settings.dataDirectory, self.fullFolder != nil)
         standing.rolledBack = published.lostEntries.filter {
@@ -68,7 +69,8 @@ extension Server {
         guard successor.isRestore else { return nil }
         return Finding(
             "node-refused", .critical, subjects: [self.identity.nodeName],
-            summary: "Other servers have replaced this one, because a backup was restored into them.",
+            summary: "Other servers have replaced this one, because "
+                + (successor.isTakeOver ? "an operator has chosen their cluster." : "a backup was restored into them."),
             remedy:
                 "Switch it off. Or run the command here, and it joins them as a new server. It then needs a name that none of them has.",
             command: Words.rejoin(in: self.settings.dataDirectory))

@@ -59,8 +59,9 @@ extension Server {
                         }
                         return (published.isReady ? nil : unapplied, false)
                     }
+                    let outlived: RefusalCode = ledger?.mayReturn(identity.nodeID) == true ? .mayReturn : .outlived
                     let code: RefusalCode =
-                        ledger?.shutOut(identity.nodeID) != nil ? .shutOut : hasLeader ? .outlived : .removed
+                        ledger?.shutOut(identity.nodeID) != nil ? .shutOut : hasLeader ? outlived : .removed
                     return ledger?.refusal(ofNode: identity.name, id: identity.nodeID).map { NodeRefusal(code, $0) }
                 },
                 keyRefusal: { [unapplied = files.unappliedShutOuts] identity, key in
@@ -79,13 +80,15 @@ extension Server {
             let cluster = files.credentials.identity.clusterID
             let generations = GenerationGate(
                 own: files.log.isEmpty ? nil : files.generations.own, newest: files.generations.newest,
-                follows: files.log.isEmpty,
-                historyBegan: { loop.published.withLock { $0.registry.historyBegan(ofCluster: cluster) } })
+                follows: files.log.isEmpty, served: files.served,
+                historyBegan: { loop.published.withLock { $0.registry.historyBegan(ofCluster: cluster) } },
+                wallTime: SystemClock.wallTime)
+            let clusters: ClusterGate = Self.clusterGate(files, settings, loop, generations)
             let identities = IdentityGuard(
                 host: settings.advertiseAddress, advice: settings.findingAsCopy.logLine,
                 hasLeader: { loop.published.withLock { $0.leaderStanding.isLed } })
             let pool = try PeerPool(
-                security: security, local: Self.localPeer(settings, generations, identities),
+                security: security, local: Self.localPeer(settings, generations, clusters, identities),
                 group: settings.raftLoop ?? group,
                 clientGroup: group,
                 settings: settings.transport,
@@ -101,7 +104,7 @@ extension Server {
                 })
             return Server(
                 files, settings: settings, security: security, pool: pool, peers: peers, generations: generations,
-                identities: identities,
+                clusters: clusters, identities: identities,
                 loop: loop, logger: logger)
         } catch {
             throw .network("\(error)")
@@ -109,11 +112,11 @@ extension Server {
     }
 
     private static func localPeer(
-        _ settings: ServerSettings, _ generations: GenerationGate, _ identities: IdentityGuard
+        _ settings: ServerSettings, _ generations: GenerationGate, _ clusters: ClusterGate, _ identities: IdentityGuard
     ) -> LocalPeer {
         LocalPeer(
             featureLevel: NodeProtocol.featureLevel, rpcAddress: settings.address, datacenter: settings.datacenter,
-            generations: generations, identities: identities)
+            generations: generations, identities: identities, clusters: clusters)
     }
 
     /// Starts the log, the RPC listener and the jobs. With an empty log, the server searches for others in the background, and
@@ -140,7 +143,7 @@ extension Server {
         do throws(TransportError) {
             let listener = try await PeerListener.start(
                 address: self.settings.bindAddress, port: self.settings.serverPort, security: self.security,
-                local: Self.localPeer(self.settings, self.generations, self.identities),
+                local: Self.localPeer(self.settings, self.generations, self.clusters, self.identities),
                 handler: ServerPeerHandler(server: self, services: services), links: services.links?.door,
                 group: self.settings.clusterLoops ?? group, clientGroup: group, serverGroup: self.settings.raftLoop,
                 settings: self.settings.transport, logger: self.logger)

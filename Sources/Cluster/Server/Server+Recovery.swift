@@ -76,17 +76,7 @@ extension Server {
     /// The remarks for `serai doctor`. They name this server if it is from before a recovery, or such servers that the
     /// leader has last found.
     public var recoveryRemarks: Remarks {
-        let second: [Member] = self.life.withLock { $0.secondCluster }
-        if !second.isEmpty {
-            let finding = Finding(
-                "server-outdated", .warning, subjects: second.map(\.name),
-                summary:
-                    "The servers of the restored backup run as a second cluster, and take writes: \(Words.list(second.map(\.name))).",
-                remedy:
-                    "If the restore was an exercise, stop the servers of this cluster. Otherwise stop those with the command.",
-                command: Words.command("sudo systemctl stop serai", on: second.map { Words.host(of: $0.address) }))
-            return Remarks(findings: [finding], notes: [])
-        }
+        if let finding = self.findingOfSecondCluster { return Remarks(findings: [finding], notes: []) }
         let returned = self.life.withLock { $0.returned }
         let names = self.generations.successor != nil ? [self.identity.nodeName] : returned.map(\.name)
         guard let newest = self.generations.newest, !names.isEmpty else { return Remarks(findings: [], notes: []) }

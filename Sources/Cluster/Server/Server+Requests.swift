@@ -240,6 +240,7 @@ extension Server {
         guard case .ack(var ack) = response.kind else { return response }
         ack.trustStep = self.presentAuthority.withLock { $0.secret.finalNumber > 1 ? $0.trustStep : 0 }
         ack.servers = self.currentConfiguration.voters.map(\.address).sorted()
+        ack.cluster = self.cluster
         ack.shutOut = self.shutOutServers
         ack.datacenters = self.otherDatacenters
         if !ack.datacenters.isEmpty { ack.primaryDatacenter = self.primaryDatacenter ?? "" }
@@ -278,6 +279,7 @@ extension Server {
         response.status.leaderAddress = await self.leaderAddress()
         response.status.peers = await self.peerAddresses()
         if let coordinate = self.coordinate { response.status.coordinate = coordinate.message }
+        response.status.cluster = self.cluster
         response.status.fullDisk = self.fullFolder ?? ""
         response.status.wallTimeNs = SystemClock.wallTime()
         return response

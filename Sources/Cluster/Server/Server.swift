@@ -29,6 +29,7 @@ public final class Server: Sendable {
     public let tokenSecrets: TokenSecrets
     let security: TransportSecurity
     let generations: GenerationGate
+    let clusters: ClusterGate
     let identities: IdentityGuard
     let loop: ReplicaLoop
     let storageLoop: StorageLoop
@@ -64,6 +65,7 @@ public final class Server: Sendable {
     let joinTerms: JoinTerms?
     /// The newest generation in the data directory when it was opened.
     let newestGenerationAtStart: Generation?
+    let isSupersededAtStart: Bool
     let formerMembersAtStart: [NodeID]
     let membersAtStart: [Member]
     public let lastIndexAtStart: LogIndex
@@ -88,6 +90,10 @@ public final class Server: Sendable {
         var returned: [Member] = []
         /// The servers of a restored backup that lead a second cluster.
         var secondCluster: [Member] = []
+        /// The servers that have made the last restored backup.
+        var backupServers: [Member] = []
+        /// The addresses that this server has tried while its log was empty, also those from a cloud provider.
+        var firstAddresses: [String] = []
         /// The servers that lead a second cluster at their former addresses.
         var oldMachines: [Member] = []
         var isOutlived: Bool = false
@@ -106,7 +112,7 @@ public final class Server: Sendable {
 
     init(
         _ files: ServerFiles, settings: ServerSettings, security: TransportSecurity, pool: PeerPool,
-        peers: PeerDirectory, generations: GenerationGate, identities: IdentityGuard,
+        peers: PeerDirectory, generations: GenerationGate, clusters: ClusterGate, identities: IdentityGuard,
         loop: ReplicaLoop, logger: Logger
     ) {
         self.identity = LocalIdentity(
@@ -121,6 +127,7 @@ public final class Server: Sendable {
         self.tokenSecrets = TokenSecrets(sealer)
         self.security = security
         self.generations = generations
+        self.clusters = clusters
         self.identities = identities
         self.loop = loop
         self.watches = loop.watches
@@ -132,6 +139,7 @@ public final class Server: Sendable {
         self.membersAtStart = files.log.recovery.restored.newestConfiguration?.allMembers ?? []
         self.lastIndexAtStart = files.log.recovery.restored.lastIndex
         self.newestGenerationAtStart = files.generations.newest
+        self.isSupersededAtStart = generations.successor != nil
         self.life = Mutex(Life(log: files.log))
         self.requests = RequestTracker(client: .random(in: 1 ... .max))
         self.logger = logger

@@ -12,6 +12,8 @@ public struct ServerSettings: Sendable {
     public var dataDirectory: String
     public var nodeName: String
     public var datacenter = "dc1"
+    /// True if this node talks only to other nodes of a drill.
+    public var isDrill: Bool = false
     /// The IP address that the RPC listener binds to.
     public var bindAddress = "0.0.0.0"
     /// The IP address where others reach this server. It is written into the configuration.

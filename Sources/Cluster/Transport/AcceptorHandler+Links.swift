@@ -27,6 +27,7 @@ extension AcceptorHandler {
     }
 
     private func refusal(ofLink chain: VerifiedChain, isVisit: Bool) -> NodeRefusal? {
+        if self.surroundings.local.clusters?.isDrill == true { return LinkTrust.refusalInDrill }
         guard let links = self.surroundings.links, self.surroundings.local.generations.successor == nil else {
             return NodeRefusal(.unable, "this server is from before a recovery")
         }

@@ -60,9 +60,9 @@ final class AcceptorHandler: ChannelInboundHandler {
     private var hasAskedToReconnect = false
     var joinRequests = 0
     /// The generation of the peer, and the version of the gate that has last accepted it.
-    private var accepted: (claim: GenerationGate.Claim, version: UInt64)?
+    var accepted: (claim: GenerationGate.Claim, version: UInt64)?
     /// This server's generation at the greeting. The peer hears of a later one in its next greeting.
-    private var greetedIn: Generation?
+    var greetedIn: Generation?
     private var logger: Logger
 
     init(_ surroundings: Surroundings, verified: VerifiedPeer, number: UInt64) {
@@ -229,9 +229,14 @@ final class AcceptorHandler: ChannelInboundHandler {
         }
         let security = self.surroundings.security
         let own = security.identity
+        let clusters: ClusterGate? = self.surroundings.local.clusters
+        if let refusal = clusters?.drillComplaint(about: hello, of: identity, own: own) {
+            return self.turnAway(identity, refusal, context)
+        }
+        let mismatch: NodeRefusal? = clusters?.compare(hello, of: identity, own: own)
         guard self.acceptsGeneration(of: hello, identity, context) else { return }
         if let refusal = self.ownRefusal
-            ?? Greeting.complaint(about: hello, certified: identity, own: own, security: security)
+            ?? Greeting.complaint(about: hello, certified: identity, own: own, security: security) ?? mismatch
         {
             return self.turnAway(identity, refusal, context)
         }
@@ -265,29 +270,6 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.watch(context)
         // If this node has connected to itself, the other end detects it by the node id in this greeting.
         self.write(hello: Greeting.hello(self.surroundings.security.identity, self.surroundings.local), context)
-    }
-
-    private func acceptsGeneration(of hello: PeerHello, _ peer: NodeIdentity, _ context: ChannelHandlerContext) -> Bool
-    {
-        let gate = self.surroundings.local.generations
-        var claim = gate.hear(hello, from: peer, self.surroundings.security)
-        // The peer sends nothing before it has the answer, and with it this generation.
-        if hello.followsGeneration { claim.generation = gate.own }
-        (self.accepted, self.greetedIn) = ((claim, .max), gate.own)
-        return self.keepsGeneration(peer, context)
-    }
-
-    /// Runs for each frame, so that no entry of one generation gets into the log of another.
-    private func keepsGeneration(_ peer: NodeIdentity, _ context: ChannelHandlerContext) -> Bool {
-        let gate = self.surroundings.local.generations
-        let version = gate.version
-        guard self.accepted?.version != version, let claim = self.accepted?.claim else { return true }
-        self.accepted?.version = version
-        guard let refusal = gate.complaint(about: peer, claim, own: self.surroundings.security.identity) else {
-            return true
-        }
-        self.turnAway(peer, refusal, context)
-        return false
     }
 
     /// Checks at intervals whether the peer is alive and still accepted.
@@ -494,6 +476,9 @@ final class AcceptorHandler: ChannelInboundHandler {
         written.futureResult.assumeIsolated().whenComplete { _ in context.close(promise: nil) }
         var refusal = Greeting.refusal(NodeRefusal(code, reason))
         if self.accepted != nil { refusal = self.surroundings.local.generations.refusal(refusal) }
+        if self.accepted != nil, self.verified.identity?.role == .server {
+            self.surroundings.local.clusters?.describe(in: &refusal)
+        }
         self.write(hello: refusal, context, promise: written)
         // Give the peer this much time to read the text. One that does not read must not keep the connection open.
         context.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { context.close(promise: nil) }

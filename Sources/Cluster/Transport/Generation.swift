@@ -5,22 +5,23 @@ import Raft
 import SwiftProtobuf
 import Units
 
-/// The servers that descend from one `raft recover`, or from a restore into new servers. Other clusters have no generation.
+/// The servers that descend from one `raft recover`, `raft take-over`, or restore into new servers. Other clusters have no generation.
 ///
 /// A recovery keeps the cluster's key, so certificates can't tell the lost servers from the present ones. Generations can, and
-/// the latest one wins. That also decides between two survivors that were each recovered.
-public struct Generation: Sendable, Comparable, CustomStringConvertible {
-    /// A restore begins its generation while the new servers run.
+/// the latest one wins over servers that were down when it began.
+public struct Generation: Sendable, Hashable, Comparable, CustomStringConvertible {
+    /// A restore or a take-over begins its generation while the new servers run.
     public struct Restore: Sendable {
         let heirs: [NodeID]
         let base: Generation?
         let agents: [NodeID]
+        let isTakeOver: Bool
 
         /// - Parameters:
         ///   - heirs: the new servers. Their logs go on, if they still have the generation `base`.
         ///   - agents: some client agents of the backup.
-        public init(heirs: [NodeID], base: Generation?, agents: [NodeID]) {
-            (self.heirs, self.base, self.agents) = (heirs, base, agents)
+        public init(heirs: [NodeID], base: Generation?, agents: [NodeID], isTakeOver: Bool = false) {
+            (self.heirs, self.base, self.agents, self.isTakeOver) = (heirs, base, agents, isTakeOver)
         }
     }
 
@@ -48,7 +49,7 @@ public struct Generation: Sendable, Comparable, CustomStringConvertible {
         content.invited = invited.prefix(Self.formerMax).map(\.rawValue)
         if let restore {
             (content.heirs, content.baseTimeNs) = (restore.heirs.map(\.rawValue), restore.base?.time ?? 0)
-            content.agents = restore.agents.map(\.rawValue)
+            (content.agents, content.isTakeOver) = (restore.agents.map(\.rawValue), restore.isTakeOver)
         }
         let bytes: [UInt8] = content.encoded() ?? []
         var wire = PeerGeneration()
@@ -85,6 +86,7 @@ public struct Generation: Sendable, Comparable, CustomStringConvertible {
     /// Like `former`, but also the servers of a restored backup. A call would stop them, although the restore may be an exercise.
     public var replaced: [Member] { self.content.former.map(Self.member) }
     public var isRestore: Bool { !self.content.heirs.isEmpty }
+    public var isTakeOver: Bool { self.content.isTakeOver }
     public var agentsOfBackup: [NodeID] { self.content.agents.map { NodeID($0) } }
 
     /// True if this server's log goes on in this generation.
@@ -98,6 +100,11 @@ public struct Generation: Sendable, Comparable, CustomStringConvertible {
     /// True if it names this server as one from before it. The survivor is one, too: its disk may be set back.
     public func replaces(_ id: NodeID) -> Bool {
         self.content.survivor.id == id.rawValue || self.content.former.contains { $0.id == id.rawValue }
+    }
+
+    /// True if this server must obey, even if it has kept serving.
+    func binds(_ id: NodeID) -> Bool {
+        self.invites(id) || self.content.heirs.contains(id.rawValue) || self.isTakeOver && self.replaces(id)
     }
 
     func isTrusted(by credentials: NodeCredentials) -> Bool {
@@ -114,14 +121,16 @@ public struct Generation: Sendable, Comparable, CustomStringConvertible {
         left.time == right.time && left.content.survivor.id == right.content.survivor.id
     }
 
+    public func hash(into hasher: inout Hasher) { hasher.combine(self.time) }
+
     public static func < (left: Generation, right: Generation) -> Bool {
         (left.time, left.content.survivor.id) < (right.time, right.content.survivor.id)
     }
 
     public var description: String {
         let time = CivilTime(secondsSince1970: Int(self.time / 1_000_000_000))
-        return
-            "the \(self.isRestore ? "restore" : "recovery") on \(self.content.survivor.name) at \(time.dateText)T\(time.clockText)Z"
+        let kind: String = self.isTakeOver ? "take-over" : self.isRestore ? "restore" : "recovery"
+        return "the \(kind) on \(self.content.survivor.name) at \(time.dateText)T\(time.clockText)Z"
     }
 
     /// Each generation is newer than none.

@@ -17,6 +17,7 @@ enum Greeting {
         hello.rpcAddress = local.rpcAddress
         hello.datacenter = local.datacenter
         if let identities = local.identities { hello.process = identities.process }
+        local.clusters?.describe(in: &hello)
         return local.generations.greeting(hello)
     }
 
@@ -24,7 +25,8 @@ enum Greeting {
         var hello = PeerHello()
         hello.version = Self.version
         hello.refusal = String(refusal.text.prefix(1000))
-        hello.hasLeader_p = refusal.code == .outlived
+        hello.mayReturn = refusal.code == .mayReturn
+        hello.hasLeader_p = refusal.code == .outlived || hello.mayReturn
         hello.refusalCode = (hello.hasLeader_p ? .removed : refusal.code).rawValue
         return hello
     }
@@ -63,6 +65,7 @@ enum Greeting {
     static func remote(_ hello: PeerHello, _ identity: NodeIdentity, connection: UInt64) -> RemotePeer {
         RemotePeer(
             identity: identity, featureLevel: hello.featureLevel, rpcAddress: hello.rpcAddress,
-            datacenter: hello.datacenter, connection: connection, namesProcess: hello.hasProcess)
+            datacenter: hello.datacenter, connection: connection, namesProcess: hello.hasProcess,
+            claim: identity.role == .server ? GenerationGate.Claim(hello) : nil)
     }
 }

@@ -171,9 +171,15 @@ final class InitiatorHandler: ChannelInboundHandler {
         if surroundings.link != nil { return self.accept(hello, identity, context) }
         let own = surroundings.security.identity
         let address = self.connection.address
-        self.claim = surroundings.local.generations.hear(hello, from: identity, surroundings.security)
+        let clusters: ClusterGate? = surroundings.local.clusters
+        if let refusal = clusters?.drillComplaint(about: hello, of: identity, own: own) {
+            return self.fail(refusal.text, refusal.code, context)
+        }
+        let mismatch: NodeRefusal? = clusters?.compare(hello, of: identity, own: own)
+        self.claim = surroundings.local.generations.hear(hello, from: identity, surroundings.security, clusters)
         if let refusal = self.generationComplaint(about: identity)
             ?? Greeting.complaint(about: hello, certified: identity, own: own, security: surroundings.security)
+            ?? mismatch
         {
             self.fail(refusal.text, refusal.code.reversed, context)
             return
@@ -235,11 +241,15 @@ final class InitiatorHandler: ChannelInboundHandler {
         {
             let surroundings = self.connection.surroundings
             if let peer = self.verified.identity {
-                surroundings.local.generations.hear(hello, from: peer, surroundings.security)
+                let clusters: ClusterGate? = surroundings.local.clusters
+                clusters?.compare(hello, of: peer, own: surroundings.security.identity)
+                surroundings.local.generations.hear(hello, from: peer, surroundings.security, clusters)
             }
             let mayStop: Bool = self.verified.identity.map(self.mayStopThisNode) == true
             if refusal.code == .copy, mayStop { self.giveUp(after: refusal) }
-            self.fail(refusal.text, refusal.code == .outlived && !mayStop ? .other : refusal.code, context)
+            self.fail(
+                refusal.text, [.outlived, .mayReturn].contains(refusal.code) && !mayStop ? .other : refusal.code,
+                context)
             return
         }
         switch (self.phase, message.kind) {

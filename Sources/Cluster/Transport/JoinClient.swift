@@ -25,7 +25,7 @@ public enum JoinClient {
     /// The agent wants a certificate with `wishes`. `former` is its last one, which shows that the id belongs to its key.
     public static func join(
         _ addresses: [String], proof: JoinProof, name: String, nodeID: NodeID, key: NodeKey,
-        wishes: ServedNames = .none, former: [UInt8] = [], group: any EventLoopGroup,
+        wishes: ServedNames = .none, former: [UInt8] = [], isDrill: Bool = false, group: any EventLoopGroup,
         settings: TransportSettings = TransportSettings(),
         now: UnixSeconds = .now(),
         logger: Logger
@@ -36,7 +36,7 @@ public enum JoinClient {
                 clusterID: proof.verifier.clusterID, role: .agent, name: name, nodeID: nodeID)
             request = Request(
                 proof: proof, identity: identity, key: key,
-                csr: try key.certificateRequest(name: name, wishes: wishes), former: former, now: now)
+                csr: try key.certificateRequest(name: name, wishes: wishes), former: former, isDrill: isDrill, now: now)
         } catch {
             throw .joinRefused("\(error)")
         }
@@ -59,12 +59,14 @@ public enum JoinClient {
         let key: NodeKey
         let csr: [UInt8]
         let former: [UInt8]
+        let isDrill: Bool
         let now: UnixSeconds
 
         var wire: PeerRequest {
             var signing = PeerSignCertificate()
             signing.csrDer = Data(self.csr)
             signing.formerCertificateDer = Data(self.former)
+            signing.isDrill = self.isDrill
             signing.token = self.proof.text
             signing.name = self.identity.name
             signing.nodeID = self.identity.nodeID.rawValue

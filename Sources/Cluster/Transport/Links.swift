@@ -34,6 +34,7 @@ extension LinkHandler {
 public struct LinkTrust: Sendable {
     /// The role in the greeting of a connection that needs no link.
     static let visitor: String = "visitor"
+    static let refusalInDrill = NodeRefusal(.unable, "a server of a drill talks to no other datacenter and no peer")
 
     let isVisit: Bool
     /// The largest frame from the other side. Nil for that of the settings.

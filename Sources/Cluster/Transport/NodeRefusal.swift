@@ -25,6 +25,10 @@ public enum RefusalCode: UInt32, Sendable {
     case copy = 12
     /// The caller was removed, and the server has a leader. It travels as `removed` with a flag, for older versions.
     case outlived = 13
+    /// The two nodes share the key, but differ in their cluster or their datacenter.
+    case otherCluster = 14
+    /// Like `outlived`, but the server may join again with a new id. It travels with a second flag.
+    case mayReturn = 15
 
     /// The same refusal from the view of the other side. The checks of both sides speak of their peer as the caller.
     var reversed: RefusalCode {
@@ -33,8 +37,8 @@ public enum RefusalCode: UInt32, Sendable {
         case .serverBeforeRecovery: .beforeRecovery
         case .oldKey: .serverOldKey
         case .serverOldKey: .oldKey
-        case .removed, .outlived, .shutOut, .copy: .other
-        case .other, .distrusted, .dates, .unable, .notJoined: self
+        case .removed, .outlived, .mayReturn, .shutOut, .copy: .other
+        case .other, .distrusted, .dates, .unable, .notJoined, .otherCluster: self
         }
     }
 
@@ -76,7 +80,7 @@ public struct NodeRefusal: Sendable, Equatable {
             hello.refusalCode == 0
             ? RefusalCode(ofOlderServer: hello.refusal, caller: caller) : RefusalCode(rawValue: hello.refusalCode)
         self.init(
-            code == .removed && hello.hasLeader_p ? .outlived : code ?? .other,
+            code == .removed && hello.hasLeader_p ? (hello.mayReturn ? .mayReturn : .outlived) : code ?? .other,
             String(decoding: hello.refusal.utf8.prefix(2048), as: UTF8.self))
     }
 }

@@ -39,7 +39,8 @@ extension PeerConnection {
             return state.attempt
         }
         guard let attempt = begun else { return }
-        if let refusal = self.surroundings.local.identities?.refusal {
+        let isLinkOfDrill: Bool = self.surroundings.link != nil && self.surroundings.local.clusters?.isDrill == true
+        if let refusal = isLinkOfDrill ? LinkTrust.refusalInDrill : self.surroundings.local.identities?.refusal {
             return self.attemptFailed(
                 attempt, nil, .refused(address: self.address, reason: refusal.text, code: refusal.code))
         }

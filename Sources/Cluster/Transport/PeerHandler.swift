@@ -13,11 +13,15 @@ public struct LocalPeer: Sendable, Equatable {
     public var generations: GenerationGate
     /// Nil for a command that borrows the certificate of a node.
     public var identities: IdentityGuard?
+    /// Nil for a command.
+    public var clusters: ClusterGate?
 
     public init(
         featureLevel: UInt32, rpcAddress: String = "", datacenter: String = "",
-        generations: GenerationGate = GenerationGate(), identities: IdentityGuard? = nil
+        generations: GenerationGate = GenerationGate(), identities: IdentityGuard? = nil,
+        clusters: ClusterGate? = nil
     ) {
+        self.clusters = clusters
         self.identities = identities
         self.generations = generations
         self.featureLevel = featureLevel
@@ -37,6 +41,8 @@ public struct RemotePeer: Sendable, Hashable {
     public let connection: UInt64
     /// False for versions up to 0.4.0, which also know no generation that a restore has begun.
     public var namesProcess: Bool = false
+    /// Nil for a client agent.
+    var claim: GenerationGate.Claim?
 }
 
 /// Handles the messages that a listener receives. All methods except `handle` and `sign` run on an event loop and must

@@ -49,7 +49,9 @@ public final class PeerPool: Sendable {
     public func linking(_ trust: LinkTrust) -> PeerPool {
         let own: PeerConnection.Surroundings = self.surroundings
         let surroundings = PeerConnection.Surroundings(
-            security: own.security, local: LocalPeer(featureLevel: own.local.featureLevel), settings: own.settings,
+            security: own.security,
+            local: LocalPeer(featureLevel: own.local.featureLevel, clusters: own.local.clusters),
+            settings: own.settings,
             logger: own.logger, events: { _ in }, serverName: .clients, link: trust)
         return PeerPool(surroundings, on: self.clientGroup)
     }

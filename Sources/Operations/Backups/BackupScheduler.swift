@@ -30,11 +30,15 @@ public final class BackupScheduler: Sendable {
     let logger: Logger
     private let leads: @Sendable () -> Bool
     let isMember: @Sendable (_ server: String) -> Bool
+    private let isOff: Bool
     private let state: Mutex<State>
 
-    /// - Parameter leads: returns whether this server is the leader now.
+    /// - Parameters:
+    ///   - isOff: true to ignore each schedule. The store of a drill may be that of production.
+    ///   - leads: returns whether this server is the leader now.
     public init(
-        _ schedule: BackupSchedule?, cluster: any ServerAPI, clusterID: String, source: any BackupSource,
+        _ schedule: BackupSchedule?, isOff: Bool = false, cluster: any ServerAPI, clusterID: String,
+        source: any BackupSource,
         dataDirectory: String, leads: @escaping @Sendable () -> Bool,
         isMember: @escaping @Sendable (_ server: String) -> Bool, logger: Logger
     ) {
@@ -45,7 +49,8 @@ public final class BackupScheduler: Sendable {
         self.leads = leads
         self.isMember = isMember
         self.logger = logger
-        self.state = Mutex(State(schedule: schedule, times: BackupTimes(at: SystemClock.now())))
+        self.isOff = isOff
+        self.state = Mutex(State(schedule: isOff ? nil : schedule, times: BackupTimes(at: SystemClock.now())))
     }
 
     var server: String { self.cluster.identity.nodeName }
@@ -58,7 +63,7 @@ public final class BackupScheduler: Sendable {
     /// A running attempt ends with its own schedule.
     public func reload(_ schedule: BackupSchedule?) {
         self.state.withLock { state in
-            if schedule == state.schedule { return }
+            if self.isOff || schedule == state.schedule { return }
             // The age of a new schedule begins now, not at the start of the process.
             if state.times.record == nil, state.schedule == nil { state.times = BackupTimes(at: SystemClock.now()) }
             (state.schedule, state.isChanged) = (schedule, true)

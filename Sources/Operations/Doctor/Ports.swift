@@ -75,10 +75,10 @@ extension CallFailure {
             switch code {
             case .beforeRecovery: .beforeRecovery
             case .shutOut: .shutOut(id: caller.nodeUUID)
-            case .removed, .outlived: .removed
+            case .removed, .outlived, .mayReturn: .removed
             case .notJoined: .notJoined
             case .oldKey: .oldKey(role: caller.role.rawValue)
-            case .other, .serverBeforeRecovery, .serverOldKey, .distrusted, .dates, .unable, .copy: nil
+            case .other, .serverBeforeRecovery, .serverOldKey, .distrusted, .dates, .unable, .copy, .otherCluster: nil
             }
     }
 

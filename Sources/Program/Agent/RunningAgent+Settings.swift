@@ -34,6 +34,7 @@ extension RunningAgent {
             dataDirectory: configuration.dataDirectory, nodeName: configuration.nodeName,
             advertiseAddress: configuration.advertiseAddress, fatal: fatal)
         settings.datacenter = configuration.datacenter
+        settings.isDrill = configuration.isDrill
         settings.restart = restart
         settings.bindAddress = configuration.bindAddress
         settings.serverPort = configuration.ports.server
@@ -95,6 +96,7 @@ extension RunningAgent {
         settings.httpPort = configuration.ports.http ?? 0
         settings.dnsPort = configuration.ports.dns ?? 0
         settings.servedNames = self.servedNames(configuration)
+        settings.isDrill = configuration.isDrill
         settings.introduction = AgentJoining.introduction(configuration, logger)
         settings.trustedCluster = { [files = configuration.introduction] in files?.clusterID }
         if token != nil, settings.introduction != nil {

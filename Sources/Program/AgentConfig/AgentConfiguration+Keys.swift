@@ -54,6 +54,10 @@ enum ConfigurationKeys {
         .used(
             "datacenter", .text(\.datacenter, .label, as: { $0.lowercased() }), default: "`dc1`",
             "name of the datacenter", flags: ["datacenter": "name of the datacenter, dc1 by default"]),
+        .used(
+            "drill", .flag(\.isDrill), default: "false",
+            "this node is part of a restore drill: it talks to no other nodes, datacenters or peers, and makes no scheduled backups"
+        ),
         .used("locality.region", .text, "region of all services of this agent that do not set their own"),
         .used("locality.zone", .text, "zone within the region"),
         .used(

@@ -40,6 +40,7 @@ public struct AgentConfiguration: Sendable {
     /// `advertise_addr_wan` and its relatives, by their tags.
     public var wanAddresses: [String: String] = [:]
     public var datacenter = "dc1"
+    public var isDrill: Bool = false
     /// The locality of services that specify none.
     public var locality: Locality?
     /// The domain of DNS names, without the trailing dot.

@@ -81,7 +81,7 @@ SERVER = [
     ],
     [Row("cluster.key"), *CERTIFICATES, cache("mesh-certificates"), Row("raft/lock", unsaid=ALL)],
     # A server writes its cross certificates at each start.
-    [GENERATION, Row("cross-signed.pem", unsaid=ALL)],
+    [GENERATION, Row("cross-signed.pem", unsaid=ALL), Row("raft/served", unsaid=ALL)],
     [
         Row("raft/journal.db", unsaid=ALL),
         Row("raft/journal.db-wal", unsaid=ALL),
@@ -94,7 +94,11 @@ AGENT = [
     [Row("node-id"), *CERTIFICATES, cache("mesh-certificates"), cache("views")],
     # An agent that joins again reads neither the first file nor the last, so they come in other turns.
     [GENERATION, Row("servers", unsaid=ALL), Row("lock", unsaid=ALL), Row("lock", unsaid=ALL), Row("cross-signed.pem")],
-    [cache("access-mode"), cache("proxy-rights.json", "a bit elsewhere")],
+    [
+        cache("access-mode"),
+        cache("proxy-rights.json", "a bit elsewhere"),
+        cache("last-cluster.json", "a bit elsewhere"),
+    ],
     LOCAL,
 ]
 

@@ -213,11 +213,75 @@ public nonisolated struct PeerHello: @unchecked Sendable {
     set {_uniqueStorage()._hasLeader_p = newValue}
   }
 
+  /// with has_leader: the removed server may join again with a new id
+  public var mayReturn: Bool {
+    get {_storage._mayReturn}
+    set {_uniqueStorage()._mayReturn = newValue}
+  }
+
+  public var isDrill: Bool {
+    get {_storage._isDrill}
+    set {_uniqueStorage()._isDrill = newValue}
+  }
+
+  /// of a server, also in its refusal of another server
+  public var cluster: PeerCluster {
+    get {_storage._cluster ?? PeerCluster()}
+    set {_uniqueStorage()._cluster = newValue}
+  }
+  /// Returns true if `cluster` has been explicitly set.
+  public var hasCluster: Bool {_storage._cluster != nil}
+  /// Clears the value of `cluster`. Subsequent reads from it will return its default value.
+  public mutating func clearCluster() {_uniqueStorage()._cluster = nil}
+
+  /// see ServedTimes: the start and the end of each period
+  public var served: [UInt64] {
+    get {_storage._served}
+    set {_uniqueStorage()._served = newValue}
+  }
+
+  /// the last period goes on
+  public var isServing: Bool {
+    get {_storage._isServing}
+    set {_uniqueStorage()._isServing = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+/// Tells clusters with the same key apart. Versions up to 0.5.0 send none.
+public nonisolated struct PeerCluster: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// a restore and a recovery keep it; 0 = not known yet
+  public var founding: UInt64 = 0
+
+  /// 0 while the history has no id
+  public var history: UInt64 = 0
+
+  /// of the history
+  public var ageNs: UInt64 = 0
+
+  /// the server has a leader
+  public var isLed: Bool = false
+
+  /// the cluster holds nothing that a user has written
+  public var isEmpty: Bool = false
+
+  public var datacenter: String = String()
+
+  /// only in a greeting
+  public var members: [PeerMember] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 /// Tells a node from a copy of its data directory.
@@ -319,6 +383,9 @@ public nonisolated struct PeerGenerationContent: Sendable {
 
   /// some client agents of the backup
   public var agents: [UInt64] = []
+
+  /// an operator has decided that `former` stop, although they have kept serving
+  public var isTakeOver: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1176,6 +1243,16 @@ public nonisolated struct PeerAck: @unchecked Sendable {
     set {_uniqueStorage()._farAges = newValue}
   }
 
+  /// to a lease
+  public var cluster: PeerCluster {
+    get {_storage._cluster ?? PeerCluster()}
+    set {_uniqueStorage()._cluster = newValue}
+  }
+  /// Returns true if `cluster` has been explicitly set.
+  public var hasCluster: Bool {_storage._cluster != nil}
+  /// Clears the value of `cluster`. Subsequent reads from it will return its default value.
+  public mutating func clearCluster() {_uniqueStorage()._cluster = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1533,6 +1610,8 @@ public nonisolated struct PeerSignCertificate: Sendable {
   /// of an agent that joins again; it may have expired
   public var formerCertificateDer: Data = Data()
 
+  public var isDrill: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1826,62 +1905,87 @@ public nonisolated struct PeerStatus: Sendable {
   fileprivate var _original: PeerOriginalQuestion? = nil
 }
 
-public nonisolated struct PeerStatusAnswer: Sendable {
+public nonisolated struct PeerStatusAnswer: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  public var leaderAddress: String = String()
+  public var leaderAddress: String {
+    get {_storage._leaderAddress}
+    set {_uniqueStorage()._leaderAddress = newValue}
+  }
 
-  public var peers: [String] = []
+  public var peers: [String] {
+    get {_storage._peers}
+    set {_uniqueStorage()._peers = newValue}
+  }
 
-  public var leader: UInt64 = 0
+  public var leader: UInt64 {
+    get {_storage._leader}
+    set {_uniqueStorage()._leader = newValue}
+  }
 
   /// where the answering server stands in the network
   public var coordinate: PeerCoordinate {
-    get {_coordinate ?? PeerCoordinate()}
-    set {_coordinate = newValue}
+    get {_storage._coordinate ?? PeerCoordinate()}
+    set {_uniqueStorage()._coordinate = newValue}
   }
   /// Returns true if `coordinate` has been explicitly set.
-  public var hasCoordinate: Bool {self._coordinate != nil}
+  public var hasCoordinate: Bool {_storage._coordinate != nil}
   /// Clears the value of `coordinate`. Subsequent reads from it will return its default value.
-  public mutating func clearCoordinate() {self._coordinate = nil}
+  public mutating func clearCoordinate() {_uniqueStorage()._coordinate = nil}
 
   /// its folder whose disk has no room; empty: it has
-  public var fullDisk: String = String()
+  public var fullDisk: String {
+    get {_storage._fullDisk}
+    set {_uniqueStorage()._fullDisk = newValue}
+  }
 
   /// its clock; older versions send none
-  public var wallTimeNs: UInt64 = 0
+  public var wallTimeNs: UInt64 {
+    get {_storage._wallTimeNs}
+    set {_uniqueStorage()._wallTimeNs = newValue}
+  }
 
   /// on the disk of its log, if a server has asked for it
   public var freeBytes: UInt64 {
-    get {_freeBytes ?? 0}
-    set {_freeBytes = newValue}
+    get {_storage._freeBytes ?? 0}
+    set {_uniqueStorage()._freeBytes = newValue}
   }
   /// Returns true if `freeBytes` has been explicitly set.
-  public var hasFreeBytes: Bool {self._freeBytes != nil}
+  public var hasFreeBytes: Bool {_storage._freeBytes != nil}
   /// Clears the value of `freeBytes`. Subsequent reads from it will return its default value.
-  public mutating func clearFreeBytes() {self._freeBytes = nil}
+  public mutating func clearFreeBytes() {_uniqueStorage()._freeBytes = nil}
 
   public var originalHost: String {
-    get {_originalHost ?? String()}
-    set {_originalHost = newValue}
+    get {_storage._originalHost ?? String()}
+    set {_uniqueStorage()._originalHost = newValue}
   }
   /// Returns true if `originalHost` has been explicitly set.
-  public var hasOriginalHost: Bool {self._originalHost != nil}
+  public var hasOriginalHost: Bool {_storage._originalHost != nil}
   /// Clears the value of `originalHost`. Subsequent reads from it will return its default value.
-  public mutating func clearOriginalHost() {self._originalHost = nil}
+  public mutating func clearOriginalHost() {_uniqueStorage()._originalHost = nil}
 
   /// at the asked index; empty if the server does not know it
-  public var stateHash: Data = Data()
+  public var stateHash: Data {
+    get {_storage._stateHash}
+    set {_uniqueStorage()._stateHash = newValue}
+  }
+
+  public var cluster: PeerCluster {
+    get {_storage._cluster ?? PeerCluster()}
+    set {_uniqueStorage()._cluster = newValue}
+  }
+  /// Returns true if `cluster` has been explicitly set.
+  public var hasCluster: Bool {_storage._cluster != nil}
+  /// Clears the value of `cluster`. Subsequent reads from it will return its default value.
+  public mutating func clearCluster() {_uniqueStorage()._cluster = nil}
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
-  fileprivate var _coordinate: PeerCoordinate? = nil
-  fileprivate var _freeBytes: UInt64? = nil
-  fileprivate var _originalHost: String? = nil
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 public nonisolated struct PeerNodeCatalogRequest: Sendable {
@@ -2221,7 +2325,7 @@ nonisolated extension PeerFrame: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
 
 nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Hello"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}feature_level\0\u{3}cluster_id\0\u{3}node_id\0\u{1}name\0\u{1}role\0\u{3}rpc_address\0\u{1}refusal\0\u{1}datacenter\0\u{2})generation\0\u{3}follows_generation\0\u{3}history_began_ns\0\u{3}refusal_code\0\u{1}process\0\u{3}has_leader\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}feature_level\0\u{3}cluster_id\0\u{3}node_id\0\u{1}name\0\u{1}role\0\u{3}rpc_address\0\u{1}refusal\0\u{1}datacenter\0\u{2})generation\0\u{3}follows_generation\0\u{3}history_began_ns\0\u{3}refusal_code\0\u{1}process\0\u{3}has_leader\0\u{3}may_return\0\u{3}is_drill\0\u{1}cluster\0\u{1}served\0\u{3}is_serving\0")
 
   fileprivate class _StorageClass {
     var _version: UInt32 = 0
@@ -2239,6 +2343,11 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     var _refusalCode: UInt32 = 0
     var _process: PeerProcess? = nil
     var _hasLeader_p: Bool = false
+    var _mayReturn: Bool = false
+    var _isDrill: Bool = false
+    var _cluster: PeerCluster? = nil
+    var _served: [UInt64] = []
+    var _isServing: Bool = false
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -2264,6 +2373,11 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       _refusalCode = source._refusalCode
       _process = source._process
       _hasLeader_p = source._hasLeader_p
+      _mayReturn = source._mayReturn
+      _isDrill = source._isDrill
+      _cluster = source._cluster
+      _served = source._served
+      _isServing = source._isServing
     }
   }
 
@@ -2297,6 +2411,11 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
         case 53: try { try decoder.decodeSingularUInt32Field(value: &_storage._refusalCode) }()
         case 54: try { try decoder.decodeSingularMessageField(value: &_storage._process) }()
         case 55: try { try decoder.decodeSingularBoolField(value: &_storage._hasLeader_p) }()
+        case 56: try { try decoder.decodeSingularBoolField(value: &_storage._mayReturn) }()
+        case 57: try { try decoder.decodeSingularBoolField(value: &_storage._isDrill) }()
+        case 58: try { try decoder.decodeSingularMessageField(value: &_storage._cluster) }()
+        case 59: try { try decoder.decodeRepeatedFixed64Field(value: &_storage._served) }()
+        case 60: try { try decoder.decodeSingularBoolField(value: &_storage._isServing) }()
         default: break
         }
       }
@@ -2354,6 +2473,21 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       if _storage._hasLeader_p != false {
         try visitor.visitSingularBoolField(value: _storage._hasLeader_p, fieldNumber: 55)
       }
+      if _storage._mayReturn != false {
+        try visitor.visitSingularBoolField(value: _storage._mayReturn, fieldNumber: 56)
+      }
+      if _storage._isDrill != false {
+        try visitor.visitSingularBoolField(value: _storage._isDrill, fieldNumber: 57)
+      }
+      try { if let v = _storage._cluster {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 58)
+      } }()
+      if !_storage._served.isEmpty {
+        try visitor.visitPackedFixed64Field(value: _storage._served, fieldNumber: 59)
+      }
+      if _storage._isServing != false {
+        try visitor.visitSingularBoolField(value: _storage._isServing, fieldNumber: 60)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -2378,10 +2512,75 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
         if _storage._refusalCode != rhs_storage._refusalCode {return false}
         if _storage._process != rhs_storage._process {return false}
         if _storage._hasLeader_p != rhs_storage._hasLeader_p {return false}
+        if _storage._mayReturn != rhs_storage._mayReturn {return false}
+        if _storage._isDrill != rhs_storage._isDrill {return false}
+        if _storage._cluster != rhs_storage._cluster {return false}
+        if _storage._served != rhs_storage._served {return false}
+        if _storage._isServing != rhs_storage._isServing {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension PeerCluster: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".Cluster"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}founding\0\u{1}history\0\u{3}age_ns\0\u{3}is_led\0\u{3}is_empty\0\u{1}datacenter\0\u{1}members\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularFixed64Field(value: &self.founding) }()
+      case 2: try { try decoder.decodeSingularFixed64Field(value: &self.history) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.ageNs) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.isLed) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.isEmpty) }()
+      case 6: try { try decoder.decodeSingularStringField(value: &self.datacenter) }()
+      case 7: try { try decoder.decodeRepeatedMessageField(value: &self.members) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.founding != 0 {
+      try visitor.visitSingularFixed64Field(value: self.founding, fieldNumber: 1)
+    }
+    if self.history != 0 {
+      try visitor.visitSingularFixed64Field(value: self.history, fieldNumber: 2)
+    }
+    if self.ageNs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.ageNs, fieldNumber: 3)
+    }
+    if self.isLed != false {
+      try visitor.visitSingularBoolField(value: self.isLed, fieldNumber: 4)
+    }
+    if self.isEmpty != false {
+      try visitor.visitSingularBoolField(value: self.isEmpty, fieldNumber: 5)
+    }
+    if !self.datacenter.isEmpty {
+      try visitor.visitSingularStringField(value: self.datacenter, fieldNumber: 6)
+    }
+    if !self.members.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.members, fieldNumber: 7)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: PeerCluster, rhs: PeerCluster) -> Bool {
+    if lhs.founding != rhs.founding {return false}
+    if lhs.history != rhs.history {return false}
+    if lhs.ageNs != rhs.ageNs {return false}
+    if lhs.isLed != rhs.isLed {return false}
+    if lhs.isEmpty != rhs.isEmpty {return false}
+    if lhs.datacenter != rhs.datacenter {return false}
+    if lhs.members != rhs.members {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2513,7 +2712,7 @@ nonisolated extension PeerGeneration: SwiftProtobuf.Message, SwiftProtobuf._Mess
 
 nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".GenerationContent"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}time_ns\0\u{1}index\0\u{1}survivor\0\u{1}former\0\u{1}invited\0\u{1}heirs\0\u{3}base_time_ns\0\u{1}agents\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}time_ns\0\u{1}index\0\u{1}survivor\0\u{1}former\0\u{1}invited\0\u{1}heirs\0\u{3}base_time_ns\0\u{1}agents\0\u{3}is_take_over\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2530,6 +2729,7 @@ nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobu
       case 7: try { try decoder.decodeRepeatedUInt64Field(value: &self.heirs) }()
       case 8: try { try decoder.decodeSingularUInt64Field(value: &self.baseTimeNs) }()
       case 9: try { try decoder.decodeRepeatedUInt64Field(value: &self.agents) }()
+      case 10: try { try decoder.decodeSingularBoolField(value: &self.isTakeOver) }()
       default: break
       }
     }
@@ -2567,6 +2767,9 @@ nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobu
     if !self.agents.isEmpty {
       try visitor.visitPackedUInt64Field(value: self.agents, fieldNumber: 9)
     }
+    if self.isTakeOver != false {
+      try visitor.visitSingularBoolField(value: self.isTakeOver, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2580,6 +2783,7 @@ nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobu
     if lhs.heirs != rhs.heirs {return false}
     if lhs.baseTimeNs != rhs.baseTimeNs {return false}
     if lhs.agents != rhs.agents {return false}
+    if lhs.isTakeOver != rhs.isTakeOver {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4111,7 +4315,7 @@ nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Ack"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{3}shut_out\0\u{3}has_failed\0\u{3}removals_wait\0\u{1}datacenters\0\u{3}far_ages\0\u{4}\u{2}primary_datacenter\0\u{4}\u{1e}trust_step\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{3}shut_out\0\u{3}has_failed\0\u{3}removals_wait\0\u{1}datacenters\0\u{3}far_ages\0\u{4}\u{2}primary_datacenter\0\u{1}cluster\0\u{4}\u{1d}trust_step\0")
 
   fileprivate class _StorageClass {
     var _coordinate: PeerCoordinate? = nil
@@ -4129,6 +4333,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     var _datacenters: [String] = []
     var _primaryDatacenter: String = String()
     var _farAges: Dictionary<String,UInt64> = [:]
+    var _cluster: PeerCluster? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -4154,6 +4359,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
       _datacenters = source._datacenters
       _primaryDatacenter = source._primaryDatacenter
       _farAges = source._farAges
+      _cluster = source._cluster
     }
   }
 
@@ -4186,6 +4392,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
         case 12: try { try decoder.decodeRepeatedStringField(value: &_storage._datacenters) }()
         case 13: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufUInt64>.self, value: &_storage._farAges) }()
         case 15: try { try decoder.decodeSingularStringField(value: &_storage._primaryDatacenter) }()
+        case 16: try { try decoder.decodeSingularMessageField(value: &_storage._cluster) }()
         case 45: try { try decoder.decodeSingularUInt64Field(value: &_storage._trustStep) }()
         default: break
         }
@@ -4241,6 +4448,9 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
       if !_storage._primaryDatacenter.isEmpty {
         try visitor.visitSingularStringField(value: _storage._primaryDatacenter, fieldNumber: 15)
       }
+      try { if let v = _storage._cluster {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 16)
+      } }()
       if _storage._trustStep != 0 {
         try visitor.visitSingularUInt64Field(value: _storage._trustStep, fieldNumber: 45)
       }
@@ -4268,6 +4478,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
         if _storage._datacenters != rhs_storage._datacenters {return false}
         if _storage._primaryDatacenter != rhs_storage._primaryDatacenter {return false}
         if _storage._farAges != rhs_storage._farAges {return false}
+        if _storage._cluster != rhs_storage._cluster {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -4979,7 +5190,7 @@ nonisolated extension PeerJoinCluster: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SignCertificate"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}csr_der\0\u{1}token\0\u{1}name\0\u{3}node_id\0\u{1}role\0\u{4}(trusts_several\0\u{3}former_certificate_der\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}csr_der\0\u{1}token\0\u{1}name\0\u{3}node_id\0\u{1}role\0\u{4}(trusts_several\0\u{3}former_certificate_der\0\u{3}is_drill\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4994,6 +5205,7 @@ nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf.
       case 5: try { try decoder.decodeSingularStringField(value: &self.role) }()
       case 45: try { try decoder.decodeSingularBoolField(value: &self.trustsSeveral) }()
       case 46: try { try decoder.decodeSingularBytesField(value: &self.formerCertificateDer) }()
+      case 47: try { try decoder.decodeSingularBoolField(value: &self.isDrill) }()
       default: break
       }
     }
@@ -5021,6 +5233,9 @@ nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf.
     if !self.formerCertificateDer.isEmpty {
       try visitor.visitSingularBytesField(value: self.formerCertificateDer, fieldNumber: 46)
     }
+    if self.isDrill != false {
+      try visitor.visitSingularBoolField(value: self.isDrill, fieldNumber: 47)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -5032,6 +5247,7 @@ nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.role != rhs.role {return false}
     if lhs.trustsSeveral != rhs.trustsSeveral {return false}
     if lhs.formerCertificateDer != rhs.formerCertificateDer {return false}
+    if lhs.isDrill != rhs.isDrill {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -5535,73 +5751,132 @@ nonisolated extension PeerStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageI
 
 nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".StatusAnswer"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}leader_address\0\u{1}peers\0\u{1}leader\0\u{1}coordinate\0\u{3}full_disk\0\u{3}wall_time_ns\0\u{3}free_bytes\0\u{3}original_host\0\u{3}state_hash\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}leader_address\0\u{1}peers\0\u{1}leader\0\u{1}coordinate\0\u{3}full_disk\0\u{3}wall_time_ns\0\u{3}free_bytes\0\u{3}original_host\0\u{3}state_hash\0\u{1}cluster\0")
+
+  fileprivate class _StorageClass {
+    var _leaderAddress: String = String()
+    var _peers: [String] = []
+    var _leader: UInt64 = 0
+    var _coordinate: PeerCoordinate? = nil
+    var _fullDisk: String = String()
+    var _wallTimeNs: UInt64 = 0
+    var _freeBytes: UInt64? = nil
+    var _originalHost: String? = nil
+    var _stateHash: Data = Data()
+    var _cluster: PeerCluster? = nil
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _leaderAddress = source._leaderAddress
+      _peers = source._peers
+      _leader = source._leader
+      _coordinate = source._coordinate
+      _fullDisk = source._fullDisk
+      _wallTimeNs = source._wallTimeNs
+      _freeBytes = source._freeBytes
+      _originalHost = source._originalHost
+      _stateHash = source._stateHash
+      _cluster = source._cluster
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularStringField(value: &self.leaderAddress) }()
-      case 2: try { try decoder.decodeRepeatedStringField(value: &self.peers) }()
-      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.leader) }()
-      case 4: try { try decoder.decodeSingularMessageField(value: &self._coordinate) }()
-      case 5: try { try decoder.decodeSingularStringField(value: &self.fullDisk) }()
-      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.wallTimeNs) }()
-      case 7: try { try decoder.decodeSingularUInt64Field(value: &self._freeBytes) }()
-      case 8: try { try decoder.decodeSingularStringField(value: &self._originalHost) }()
-      case 9: try { try decoder.decodeSingularBytesField(value: &self.stateHash) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularStringField(value: &_storage._leaderAddress) }()
+        case 2: try { try decoder.decodeRepeatedStringField(value: &_storage._peers) }()
+        case 3: try { try decoder.decodeSingularUInt64Field(value: &_storage._leader) }()
+        case 4: try { try decoder.decodeSingularMessageField(value: &_storage._coordinate) }()
+        case 5: try { try decoder.decodeSingularStringField(value: &_storage._fullDisk) }()
+        case 6: try { try decoder.decodeSingularUInt64Field(value: &_storage._wallTimeNs) }()
+        case 7: try { try decoder.decodeSingularUInt64Field(value: &_storage._freeBytes) }()
+        case 8: try { try decoder.decodeSingularStringField(value: &_storage._originalHost) }()
+        case 9: try { try decoder.decodeSingularBytesField(value: &_storage._stateHash) }()
+        case 10: try { try decoder.decodeSingularMessageField(value: &_storage._cluster) }()
+        default: break
+        }
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if !self.leaderAddress.isEmpty {
-      try visitor.visitSingularStringField(value: self.leaderAddress, fieldNumber: 1)
-    }
-    if !self.peers.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.peers, fieldNumber: 2)
-    }
-    if self.leader != 0 {
-      try visitor.visitSingularUInt64Field(value: self.leader, fieldNumber: 3)
-    }
-    try { if let v = self._coordinate {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
-    } }()
-    if !self.fullDisk.isEmpty {
-      try visitor.visitSingularStringField(value: self.fullDisk, fieldNumber: 5)
-    }
-    if self.wallTimeNs != 0 {
-      try visitor.visitSingularUInt64Field(value: self.wallTimeNs, fieldNumber: 6)
-    }
-    try { if let v = self._freeBytes {
-      try visitor.visitSingularUInt64Field(value: v, fieldNumber: 7)
-    } }()
-    try { if let v = self._originalHost {
-      try visitor.visitSingularStringField(value: v, fieldNumber: 8)
-    } }()
-    if !self.stateHash.isEmpty {
-      try visitor.visitSingularBytesField(value: self.stateHash, fieldNumber: 9)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if !_storage._leaderAddress.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._leaderAddress, fieldNumber: 1)
+      }
+      if !_storage._peers.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._peers, fieldNumber: 2)
+      }
+      if _storage._leader != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._leader, fieldNumber: 3)
+      }
+      try { if let v = _storage._coordinate {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+      } }()
+      if !_storage._fullDisk.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._fullDisk, fieldNumber: 5)
+      }
+      if _storage._wallTimeNs != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._wallTimeNs, fieldNumber: 6)
+      }
+      try { if let v = _storage._freeBytes {
+        try visitor.visitSingularUInt64Field(value: v, fieldNumber: 7)
+      } }()
+      try { if let v = _storage._originalHost {
+        try visitor.visitSingularStringField(value: v, fieldNumber: 8)
+      } }()
+      if !_storage._stateHash.isEmpty {
+        try visitor.visitSingularBytesField(value: _storage._stateHash, fieldNumber: 9)
+      }
+      try { if let v = _storage._cluster {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: PeerStatusAnswer, rhs: PeerStatusAnswer) -> Bool {
-    if lhs.leaderAddress != rhs.leaderAddress {return false}
-    if lhs.peers != rhs.peers {return false}
-    if lhs.leader != rhs.leader {return false}
-    if lhs._coordinate != rhs._coordinate {return false}
-    if lhs.fullDisk != rhs.fullDisk {return false}
-    if lhs.wallTimeNs != rhs.wallTimeNs {return false}
-    if lhs._freeBytes != rhs._freeBytes {return false}
-    if lhs._originalHost != rhs._originalHost {return false}
-    if lhs.stateHash != rhs.stateHash {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._leaderAddress != rhs_storage._leaderAddress {return false}
+        if _storage._peers != rhs_storage._peers {return false}
+        if _storage._leader != rhs_storage._leader {return false}
+        if _storage._coordinate != rhs_storage._coordinate {return false}
+        if _storage._fullDisk != rhs_storage._fullDisk {return false}
+        if _storage._wallTimeNs != rhs_storage._wallTimeNs {return false}
+        if _storage._freeBytes != rhs_storage._freeBytes {return false}
+        if _storage._originalHost != rhs_storage._originalHost {return false}
+        if _storage._stateHash != rhs_storage._stateHash {return false}
+        if _storage._cluster != rhs_storage._cluster {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -23,6 +23,7 @@ struct ClusterSearch: ServerJob {
             }
             while true {
                 try await self.bootstrapper.run(after: left)
+                self.server.life.withLock { [tried = self.bootstrapper.triedAddresses] in $0.firstAddresses = tried }
                 guard try await self.server.settleGeneration(of: self.log) else { return }
                 self.server.begin(self.log)
                 if try await self.isFilled(within: Self.blankTime) {

@@ -27,7 +27,7 @@ struct FormerServerCaller: RepeatedJob {
     mutating func work() async throws {
         var (returned, second): ([Member], [Member]) = ([], [])
         defer { self.server.life.withLock { ($0.returned, $0.secondCluster) = (returned, second) } }
-        guard let own = self.server.generations.own else { return }
+        guard let own = self.server.generations.own, !self.server.clusters.isDrill else { return }
         let (wall, last): (UInt64, UInt64) = (SystemClock.wallTime(), own.time &+ Self.lookingTime.rawValue)
         if wall < last { self.end = max(self.end, SystemClock.now() + min(Nanoseconds(last - wall), Self.lookingTime)) }
         let members: [Member] = self.server.currentConfiguration.allMembers
@@ -35,7 +35,7 @@ struct FormerServerCaller: RepeatedJob {
             self.end = SystemClock.now() + Self.lookingTime
         }
         guard SystemClock.now() < self.end else { return }
-        guard own.isRestore ? self.hasTakenOver(in: own) : self.server.isLeader else {
+        guard own.isRestore && !own.isTakeOver ? self.hasTakenOver(in: own) : self.server.isLeader else {
             guard self.server.isLeader else { return }
             let working: [String] = try await self.server.survey(replaced: own.replaced).servers.filter {
                 $0.leader != 0

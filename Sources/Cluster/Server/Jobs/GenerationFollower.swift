@@ -14,8 +14,16 @@ struct GenerationFollower: ServerJob {
         self.server.generations.observe { news.continuation.yield() }
         news.continuation.yield()
         var stored: Generation? = self.server.newestGenerationAtStart
+        var (hasHalted, rival): (Bool, Generation?) = (self.server.isSupersededAtStart, nil)
         for await _ in news.stream {
             let successor = self.server.generations.successor
+            if let heard = self.server.generations.rival, heard != exchange(&rival, with: heard) {
+                self.server.logger.warning(
+                    "this cluster has kept serving, and ignores \(heard). If that cluster runs, serai doctor says what to do"
+                )
+            }
+            if hasHalted, successor == nil { return await self.resume() }
+            hasHalted = successor != nil
             if let successor { self.server.halt(for: successor) }
             if let newest = self.server.generations.newest, newest != stored {
                 stored = await self.store(newest) ? newest : stored
@@ -29,8 +37,8 @@ struct GenerationFollower: ServerJob {
             if successor.survivor.id == self.server.nodeID {
                 self.server.logger.error(
                     """
-                    this server is from before its own recovery, and serves nothing any more. If you have gone back from that \
-                    recovery, stop all nodes, remove DATA/generation on each, and start them
+                    this server is from before its own recovery, and serves nothing any more. If the recovered cluster runs, use \
+                    serai operator raft rejoin. If you have gone back from that recovery, stop all nodes, remove DATA/generation on each, and start them
                     """)
                 continue
             }
@@ -39,6 +47,19 @@ struct GenerationFollower: ServerJob {
                 this server is from before \(successor), and serves nothing any more. To join as a new server, run: \
                 \(Shell.line("serai operator raft rejoin -data-dir \(path: self.server.settings.dataDirectory)"))
                 """)
+        }
+    }
+
+    /// The other members have kept serving while this server was down.
+    private func resume() async {
+        do {
+            try await self.server.files.run { [server] in
+                try server.generationFiles.write(server.generations.served)
+                try server.generationFiles.remove(.newest)
+            }
+            self.server.restart {}
+        } catch {
+            self.server.logger.error("this server can't serve again", metadata: ["reason": "\(error)"])
         }
     }
 

@@ -9,7 +9,7 @@ import Synchronization
 import Transport
 import Units
 
-/// Answers the requests that `raft recover` and `raft rejoin` put into the data directory. Once a minute, it also makes sure
+/// Answers the requests that `raft recover`, `rejoin` and `take-over` put into the data directory. Once a minute, it also makes sure
 /// that the cluster's key is on the disk.
 struct RecoveryResponder: RepeatedJob {
     let server: Server
@@ -46,7 +46,11 @@ struct RecoveryResponder: RepeatedJob {
             } else if self.server.rejoin(answering: file) {
                 answer = nil
             }
-        case .recover, .rejoin: break
+        case .takeOver(self.ticket.number, let isConfirmed) where SystemClock.now() < self.ticket.until:
+            do { answer = try await self.server.takeOver(isConfirmed: isConfirmed) } catch {
+                answer = .failed("\(error)")
+            }
+        case .recover, .rejoin, .takeOver: break
         case nil: answer = .failed("the server does not know this request: use the program of its version")
         }
         if let answer { try? await self.server.files.run { file.give(answer) } }

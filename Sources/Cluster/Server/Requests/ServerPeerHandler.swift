@@ -60,6 +60,12 @@ struct ServerPeerHandler: PeerHandler {
         if let successor = self.server.generations.successor {
             return .failure(.unavailable, "this server is from before \(successor)")
         }
+        if request.isDrill != self.server.clusters.isDrill {
+            let names: [String] = ["this agent", self.server.identity.nodeName]
+            let refusal: NodeRefusal = ClusterGate.refusal(
+                betweenDrill: names[request.isDrill ? 0 : 1], and: names[request.isDrill ? 1 : 0])
+            return .failure(.unavailable, refusal.text)
+        }
         guard let jwt = JoinJWT(request.token) else { return await self.joins.admit(request, from: address) }
         return await self.services.admit(request, with: jwt, from: address)
     }

@@ -42,6 +42,8 @@ public struct ServerStatus: Sendable, Equatable, Codable {
     public var damagedLog: String?
     /// True while it serves nothing, because the leader lacks entries that it has committed.
     public var hasConflict: Bool?
+    /// True if the catalog's failed agents are probably those of production.
+    public var isDrill: Bool?
     /// True while its data directory has `lostWritesFile`.
     public var hasLostWrites: Bool?
     public static let lostWritesFile: String = "lost-writes.txt"

@@ -14,7 +14,7 @@ extension ClusterFacts {
 
     var agentFindings: [Finding] {
         let silent: [String] = self.silentAgents
-        guard let first = silent.first else { return [] }
+        guard let first = silent.first, self.leader?.standing?.isDrill != true else { return [] }
         return [
             Finding(
                 "agent-unreachable", .warning, subjects: silent,

@@ -38,6 +38,7 @@ struct AgentDoctor: Sendable {
             let checks: [Examiner.Check] = [
                 { _ in Remarks(findings: server.keyFindings) },
                 { _ in server.recoveryRemarks },
+                { _ in server.identityRemarks },
                 { _ in server.copyRemarks },
                 { _ in server.datacenters?.statuses.remarks ?? Remarks() },
                 { _ in server.currentView.flatMap { server.peerings?.statuses(in: $0.registry) }?.remarks ?? Remarks()

@@ -18,7 +18,7 @@ struct ServerBackups: BackupSource {
 
     static func scheduler(_ server: Server, _ configuration: AgentConfiguration, _ logger: Logger) -> BackupScheduler {
         BackupScheduler(
-            configuration.backups, cluster: server, clusterID: server.clusterID,
+            configuration.backups, isOff: configuration.isDrill, cluster: server, clusterID: server.clusterID,
             source: ServerBackups(server: server, dataDirectory: configuration.dataDirectory),
             dataDirectory: configuration.dataDirectory, leads: { server.isLeader },
             isMember: { name in server.currentConfiguration.allMembers.contains { $0.name == name } }, logger: logger)

@@ -14,7 +14,8 @@ struct OperatorRaft: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "raft", abstract: "Shows and changes the servers of the Raft cluster",
         subcommands: [
-            RaftListPeers.self, RaftRecover.self, RaftRejoin.self, RaftRemovePeer.self, RaftTransferLeader.self,
+            RaftListPeers.self, RaftRecover.self, RaftRejoin.self, RaftRemovePeer.self, RaftTakeOver.self,
+            RaftTransferLeader.self,
         ])
 }
 

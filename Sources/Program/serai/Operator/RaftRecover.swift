@@ -211,7 +211,8 @@ struct RaftRejoin: AsyncParsableCommand {
             throw CommandFailure(
                 "Error! This server knows of no recovery after its log. Nothing was changed. If there was one, start this "
                     + "server, let it reach the recovered one, and try again. If the cluster's key was replaced since, it needs a new "
-                    + "join token first: its log says how.")
+                    + "join token first: its log says how. If it logs that it has kept serving, stop it, and try again."
+            )
         }
         try await server.demandRecovery(mustAnswer: !self.force)
         let path = try await server.putLogAside()

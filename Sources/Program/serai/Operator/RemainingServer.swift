@@ -87,6 +87,18 @@ struct RemainingServer {
         }
     }
 
+    func takeOver(isConfirmed: Bool) async throws -> [TakenServer] {
+        guard let ticket else {
+            throw CommandFailure("Error! No server runs on \(self.directory). Start it, and try again.")
+        }
+        return try await Self.working(in: self.directory) {
+            let answer: OperatorAnswer? = try await Self.ask(
+                .takeOver(ticket: ticket, isConfirmed: isConfirmed), in: self.directory)
+            guard case .takeOver(let servers) = answer else { throw Self.failure(answer) }
+            return servers
+        }
+    }
+
     static func working<Value>(in directory: String, _ body: () async throws -> Value) async throws -> Value {
         do {
             return try await DirectoryOwner.acting(in: directory, body)
@@ -157,7 +169,7 @@ struct RemainingServer {
         }
     }
 
-    /// Throws if the server that has made the newest recovery has gone back to its log from before.
+    /// Throws if the server that has made the newest recovery has gone back to its log from before, and no other goes on.
     /// - Parameter mustAnswer: true to throw also if no server of that recovery answers. This log may then be the last one.
     func demandRecovery(mustAnswer: Bool) async throws {
         try await Self.working(in: self.directory) {
@@ -166,7 +178,10 @@ struct RemainingServer {
             guard let newest = try self.successor ?? files.read(.newest, of: credentials.identity.clusterID) else {
                 return
             }
-            if newest.survivor.id != credentials.identity.nodeID {
+            if try await self.hasLeader(in: newest, as: credentials) { return }
+            if newest.survivor.id == credentials.identity.nodeID {
+                if !mustAnswer { return }
+            } else {
                 let gate: GenerationGate = GenerationGate(follows: false)
                 let survey: Survey = try await self.survey(of: [newest.survivor.address], as: credentials, gate)
                 guard !survey.outdated.isEmpty, gate.newest == newest else {
@@ -176,9 +191,20 @@ struct RemainingServer {
             }
             throw CommandFailure(
                 "Error! The recovery on \(newest.survivor.name) was undone, so there is nothing to join. Nothing was changed. A node "
-                    + "has kept its file DATA/generation. Stop all servers and client agents, remove that file on each, and start them."
+                    + "has kept its file DATA/generation. Stop all servers and client agents, remove that file on each, and start them. "
+                    + "If only that machine was rolled back, and the recovered cluster runs at other addresses, use -force there."
             )
         }
+    }
+
+    /// Each call has a gate of its own, so that no server hears of the generation from this command.
+    private func hasLeader(in generation: Generation, as credentials: NodeCredentials) async throws -> Bool {
+        for member in [generation.survivor] + generation.former where member.id != credentials.identity.nodeID {
+            let gate = GenerationGate()
+            let survey: Survey = try await self.survey(of: [member.address], as: credentials, gate)
+            if gate.newest == generation, survey.servers.contains(where: { $0.leader != 0 }) { return true }
+        }
+        return false
     }
 
     private func demandServer(of generation: Generation, as credentials: NodeCredentials) async throws {

@@ -1,0 +1,167 @@
+import Certificates
+import ClusterAPI
+import Diagnosis
+import FoundationEssentials
+import Logging
+import NodeParts
+import Protocol
+import Synchronization
+import Transport
+import Units
+
+// The shell around `HomeCluster`.
+extension AgentLink {
+    /// The server of an empty cluster. See `HomeCluster.Verdict.empty`.
+    struct StandIn {
+        let address: String
+        let isInCatalog: Bool
+    }
+
+    private static let homeFile: String = "last-cluster.json"
+
+    /// Blocks. Without the file, the agent takes the first server that responds.
+    static func readHome(in directory: String, _ logger: Logger) -> HomeCluster.Stored {
+        let path: String = "\(directory)/\(Self.homeFile)"
+        do {
+            return try JSONDecoder().decode(
+                HomeCluster.Stored.self, from: Data(try SecretFile.read(path, secret: false)))
+        } catch CertificatesError.fileMissing {
+        } catch {
+            logger.warning("\(path) is damaged: this agent takes the first cluster that responds")
+        }
+        return HomeCluster.Stored()
+    }
+
+    func storeHome() {
+        self.store("the cluster of this agent", failureLevel: .warning) {
+            let stored: HomeCluster.Stored = self.state.withLock { $0.home.stored }
+            try SecretFile.write(
+                Array(try JSONEncoder().encode(stored)), to: "\(self.settings.dataDirectory)/\(Self.homeFile)")
+        }
+    }
+
+    /// The wall clock at the start, plus the time since.
+    private var steadyTime: UInt64 { self.clockOrigin &+ SystemClock.now().rawValue }
+
+    /// Throws unless the agent may use the server that has granted this lease.
+    func demandHome(_ lease: PeerResponse, at address: String, _ pool: PeerPool) throws(TransportError) {
+        let (verdict, hasChanged, isNews): (HomeCluster.Verdict, Bool, Bool) = self.state.withLock { state in
+            let before: HomeCluster.Stored = state.home.stored
+            let verdict: HomeCluster.Verdict = state.home.judge(
+                lease.ack.hasCluster ? lease.ack.cluster : nil, servers: Array(lease.ack.servers.prefix(32)),
+                at: self.steadyTime)
+            let hadStandIn: Bool = state.standIn != nil
+            if verdict == .empty, state.standIn?.address ?? address == address {
+                state.standIn = StandIn(address: address, isInCatalog: lease.errorCode != NodeProtocol.unknownNode)
+            }
+            return (verdict, state.home.stored.differs(from: before), verdict == .empty && !hadStandIn)
+        }
+        if hasChanged { self.storeHome() }
+        if isNews { self.wakeCalls() }
+        let reason: String
+        switch verdict {
+        case .use:
+            if let server = try pool.connection(to: address).remote {
+                self.generations.noteLease(at: server, as: self.nodeID)
+            }
+            return
+        case .notYet:
+            throw .unreachable(address: address, reason: "it has another history or datacenter", reached: .node)
+        case .secondCluster:
+            reason = "a server belongs to a second cluster with the same key: this agent waits for its own"
+        case .empty:
+            reason = "only an empty cluster responds: this agent keeps its views until a restore or the first write"
+        }
+        if self.homeWarnings.isNew(reason, of: "") {
+            self.logger.warning("\(reason)", metadata: ["address": "\(address)"])
+        }
+        throw .unreachable(address: address, reason: reason, reached: .node)
+    }
+
+    /// The server has not granted the lease.
+    func noteNoLease(at address: String, _ error: TransportError?) {
+        self.state.withLock { state in
+            if state.standIn?.address == address { state.dismissStandIn() }
+            if case .refused(_, _, .serverBeforeRecovery) = error { state.home.noteSuperseded(address) }
+        }
+    }
+
+    public func noteWriter(_ token: String, from sender: TokenSender) async {
+        let (address, pool, changes): (String?, PeerPool?, LogIndex) = self.state.withLock {
+            ($0.standIn?.address, $0.connections?.pool, $0.changes)
+        }
+        guard let address, let pool, !token.isEmpty else { return }
+        var request = PeerRequest()
+        request.http = CallerQuestions.rights(of: token, since: 0, client: sender.address)
+        guard await pool.ask(request, of: address, timeout: .seconds(1))?.http.status == 200 else { return }
+        self.state.withLock { $0.home.acceptEmpty() }
+        _ = await self.serverChanges.wait(for: [], after: changes, timeout: .seconds(3))
+    }
+
+    var findingOfEmptyCluster: Finding? {
+        guard self.state.withLock({ $0.standIn != nil }) else { return nil }
+        return Finding(
+            "cluster-empty", .critical, subjects: [self.settings.nodeName],
+            summary:
+                "Only new, empty servers respond. This agent keeps the services and permissions that it knew before.",
+            remedy:
+                "Restore a backup, or start the old servers. If the cluster is empty on purpose, the agent follows it after the "
+                + "first key, service, policy or token is written.",
+            command: "serai snapshot restore backup.snap")
+    }
+
+    /// Asks the servers of the cluster that this agent has left, so that it returns as soon as they do.
+    func lookForFormerCluster() async {
+        let (stored, isDue): (HomeCluster.Stored, Bool) = self.state.withLock { state in
+            guard state.home.stored.former != nil, SystemClock.now() >= state.nextLookBack else {
+                return (.init(), false)
+            }
+            state.nextLookBack = SystemClock.now() + .seconds(3) + state.core.spreadTime
+            return (state.home.stored, true)
+        }
+        guard isDue,
+            let address = Set(stored.former?.servers ?? []).subtracting(stored.present?.servers ?? []).randomElement()
+        else { return }
+        var request = PeerRequest()
+        request.status = PeerStatus()
+        // Silence is the usual case.
+        guard let status = try? await self.call(request, at: address, timeout: .seconds(1)).status else { return }
+        let servers: [String] = Array(status.peers.prefix(32))
+        guard self.state.withLock({ $0.home.returns(to: status.cluster, servers: servers, at: self.steadyTime) }) else {
+            return
+        }
+        self.logger.notice("this agent returns to its former cluster", metadata: ["address": "\(address)"])
+        self.learn(servers)
+        self.storeHome()
+    }
+}
+
+extension AgentLink.State {
+    /// A restore may still wait for its response there, so the connection stays for a while.
+    mutating func dismissStandIn() {
+        if let standIn = self.standIn.take() { self.core.retire(standIn.address, at: SystemClock.now()) }
+    }
+}
+
+extension HomeCluster.Stored {
+    /// The time of the last lease is worth a write only every ten minutes.
+    fileprivate func differs(from other: Self) -> Bool {
+        func rounded(_ known: HomeCluster.Known?) -> HomeCluster.Known? {
+            guard var known else { return nil }
+            (known.began, known.lastLease) = (0, known.lastLease / Nanoseconds.seconds(600).rawValue)
+            return known
+        }
+        return self.former != other.former || rounded(self.present) != rounded(other.present)
+    }
+}
+
+extension PeerRequest {
+    /// True if the response changes nothing that the agent keeps for an outage.
+    var suitsStandIn: Bool {
+        switch self.kind {
+        case .http(let http): !NodePath.all.contains { http.target.hasPrefix("\($0)") }
+        case .propose, .nodeCatalog: true
+        default: false
+        }
+    }
+}

@@ -1,0 +1,70 @@
+import AgentLink
+import Protocol
+import Testing
+
+/// The agent's own cluster began at second 1,000, and granted its last lease at second 2,000.
+struct HomeClusterTests {
+    struct Offer: Sendable {
+        var founding: UInt64 = 1
+        var history: UInt64 = 2
+        var began: UInt64
+        var isEmpty = false
+        var servers = ["x", "y", "z"]
+        var datacenter = "eu"
+
+        func cluster(at time: UInt64) -> PeerCluster {
+            var cluster = PeerCluster()
+            (cluster.founding, cluster.history, cluster.ageNs) = (
+                self.founding, self.history, (time - self.began) * 1_000_000_000
+            )
+            (cluster.isLed, cluster.isEmpty, cluster.datacenter) = (true, self.isEmpty, self.datacenter)
+            return cluster
+        }
+
+        func isTaken(by home: inout HomeCluster, at time: UInt64) -> Bool {
+            home.judge(self.cluster(at: time), servers: self.servers, at: time * 1_000_000_000) == .use
+        }
+    }
+
+    static let own = Offer(history: 1, began: 1000, servers: ["a", "b", "c"])
+    static let offers: [(String, Offer, wait: UInt64, returns: Bool)] = [
+        ("a restore in place", Offer(began: 1500, servers: own.servers), 0, false),
+        ("a foreign backup in place", Offer(founding: 2, began: 1500, servers: own.servers), 0, false),
+        ("a recovery", Offer(began: 2000, servers: ["a"]), 3, false),
+        ("a restore into new servers", Offer(began: 2000), 3, false),
+        ("a drill", Offer(began: 1500), 60, true),
+        ("production, for the agent of a drill", Offer(began: 10), 10, true),
+        ("a second cluster", Offer(founding: 2, began: 1500), 600, true),
+        ("a rebuilt cluster in use", Offer(founding: 2, began: 2000), 3, true),
+        ("empty servers in place", Offer(founding: 2, began: 2000, isEmpty: true, servers: own.servers), 1800, false),
+        ("a member with another datacenter", Offer(history: 1, began: 1000, datacenter: "dc1"), 3, false),
+    ]
+
+    private func settled() -> HomeCluster {
+        var home = HomeCluster(datacenter: "eu", at: 0)
+        let isTaken = Self.own.isTaken(by: &home, at: 2000)
+        #expect(isTaken)
+        return home
+    }
+
+    @Test(arguments: offers.indices, [false, true])
+    func anAgentWaitsForItsOwnServersAndReturnsToThem(row: Int, restarts: Bool) {
+        let (name, offer, wait, returns) = Self.offers[row]
+        var home = self.settled()
+        if restarts { home = HomeCluster(home.stored, datacenter: "eu", at: 2_000_000_000_000) }
+        let taken = (2000...4000 as ClosedRange<UInt64>).first { offer.isTaken(by: &home, at: $0) }
+        #expect(taken == 2000 + wait, "\(name)")
+        let hasReturned = home.returns(to: Self.own.cluster(at: 5000), servers: Self.own.servers, at: 5_000_000_000_000)
+        let isKept = offer.isTaken(by: &home, at: 5001)
+        #expect(hasReturned == returns && isKept != returns, "\(name)")
+    }
+
+    @Test func theWaitEndsWhenAnOwnServerHasStoppedForASuccessor() {
+        var home = self.settled()
+        let taken = ["stranger", "b"].map { address in
+            home.noteSuperseded(address)
+            return Offer(began: 1500).isTaken(by: &home, at: 2000)
+        }
+        #expect(taken == [false, true] && home.stored.former == nil)
+    }
+}

@@ -1,0 +1,120 @@
+# takes: 100 s
+# needs: envoy
+# root: it sets rules of nftables
+"""New servers have the cluster's key, but not its data or not its datacenter."""
+
+import doctor
+import pytest
+from harness import PRODUCTION, Cluster, Load, Mesh, Setting, eventually, stays
+from rivals import addresses, found, side, walled
+
+KEEPS = "only an empty cluster responds"
+
+
+def rebuild(cluster):
+    for server in cluster.servers:
+        server.wipe()
+    for server in cluster.servers:
+        server.start(wait=False)
+    eventually(lambda: all(agent.logged(KEEPS) for agent in cluster.agents))
+
+
+def test_dns_and_the_mesh_go_on_until_the_restore(folder, envoy):
+    with Cluster(folder) as cluster, Mesh(cluster, envoy) as mesh:
+        cluster.expect("refus", "ACL not found")
+        agent = cluster.agent()
+        mesh.service("api", cluster.agent(2))
+        web = mesh.service("web", agent, upstreams=["api"])
+        mesh.allow("web", "api")
+        web.reaches("api")
+        known = eventually(lambda: agent.dig("api.service.consul"))
+        agent.put("/v1/kv/side", "old")
+        agent.serai("snapshot", "save", folder / "backup")
+        with Load(lambda: web.call("api"), pause=0.1):
+            rebuild(cluster)
+            doctor.finds(agent, "cluster-empty")
+            stays(lambda: agent.dig("api.service.consul") == known, seconds=5)
+            agent.serai("snapshot", "restore", folder / "backup")
+            eventually(lambda: all(node.logged("the servers have another history") for node in cluster.agents))
+            stays(lambda: agent.dig("api.service.consul") == known and side(agent) == "old", seconds=3)
+
+
+@pytest.mark.parametrize("path", ["/v1/kv/first", "/v1/agent/service/register"])
+def test_a_cluster_that_is_empty_on_purpose_needs_no_further_step(folder, path):
+    with Cluster(folder, Setting(servers=1, agents=1, bootstrap=True)) as cluster:
+        cluster.expect("ACL not found", "bootstrapped")
+        agent = cluster.agent()
+        agent.put("/v1/kv/side", "old")
+        eventually(lambda: '"isEmpty":false' in (agent.data / "last-cluster.json").read_text())
+        rebuild(cluster)
+        cluster.operate_with(cluster.keep(agent.put("/v1/acl/bootstrap")["SecretID"]))
+        agent.put(path, {"Name": "web"})
+        eventually(lambda: agent.logged("the servers have another history"))
+        eventually(lambda: [one["Status"] for one in agent.get(f"/v1/health/node/{agent.name}")] == ["passing"])
+
+
+def test_an_agent_stays_away_from_a_second_cluster_that_a_late_firewall_rule_has_caused(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 1)) as cluster:
+        cluster.expect("two clusters with the same key")
+        old, agent = list(cluster.servers), cluster.agent()
+        agent.put("/v1/kv/side", "old")
+        with walled(old):
+            new = found(cluster, 2, knows=old)
+        new[0].put("/v1/kv/side", "new")
+        doctor.finds(agent, "second-cluster", *new, Summary="It is newer")
+        doctor.finds(new[0], "second-cluster", *old, Summary="It is older")
+        stays(lambda: side(agent) == "old", seconds=5)
+        agent.config["retry_join"] = addresses(old + new)
+        for node in (agent, *old):
+            node.stop()
+        agent.start(wait=False)
+        eventually(lambda: agent.logged("belongs to a second cluster"))
+        assert eventually(lambda: side(agent)) == 500
+        old[0].start()
+        eventually(lambda: side(agent) == "old")
+
+
+def test_an_agent_returns_when_its_own_servers_do(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 1)) as cluster:
+        cluster.expect("two clusters with the same key", "ACL not found")
+        old, agent = cluster.servers[0], cluster.agent()
+        agent.put("/v1/kv/side", "old")
+        eventually(lambda: '"isEmpty":false' in (agent.data / "last-cluster.json").read_text())
+        agent.stop()
+        old.kill()
+        new = found(cluster)
+        new[0].put("/v1/kv/side", "new")
+        agent.config["retry_join"] = addresses(new)
+        agent.start()
+        assert side(agent) == "new"
+        old.start()
+        eventually(lambda: side(agent) == "old")
+        stays(lambda: side(agent) == "old", seconds=5)
+
+
+def test_only_servers_of_the_same_datacenter_join_and_no_member_stops(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 1), {"datacenter": "eu"}) as cluster:
+        cluster.expect("has the datacenter")
+        agent, member = cluster.agent(), cluster.servers[2]
+        new = cluster.add("server")
+        del new.config["datacenter"]
+        new.start(wait=False)
+        eventually(lambda: new.logged("set the same datacenter"))
+        doctor.finds(new, "node-refused", Summary="has the datacenter 'dc1'")
+        assert new.name not in member.voters()
+        new.kill()
+
+        member.stop()
+        del member.config["datacenter"]
+        member.start()
+        assert member.put("/v1/kv/a?dc=eu") is True and member.logged("this server keeps 'eu'")
+
+        for node in (member, *cluster.servers[:2], agent):
+            node.stop()
+            node.config["datacenter"] = "us"
+            node.start()
+            if node is member:
+                assert doctor.finds(agent, "datacenter-differs")["Subjects"] == [member.name]
+            eventually(lambda: agent.put("/v1/kv/a"))
+        assert agent.put("/v1/kv/a?dc=us") is True
+        eventually(lambda: "datacenter-differs" not in str(doctor.ask(agent)))
