@@ -85,7 +85,7 @@ extension Server {
     /// This server's vote and its term, when its state was last published.
     public var vote: (term: Term, candidate: NodeID?) { self.loop.published.withLock { ($0.term, $0.vote) } }
 
-    /// Removes a node that will not return: from the configuration if it is a server, and from the catalog. A node that
+    /// Removes a failed node until it returns: from the configuration if it is a server, and from the catalog. A node that
     /// is alive is not removed. Returns false if there is no such node.
     public func forget(_ name: String) async throws(ClusterError) -> Bool {
         let registry = try await self.view(.default, timeout: .seconds(10)).registry
@@ -99,7 +99,7 @@ extension Server {
             var request = PeerRaftAdmin()
             request.kind = .remove
             request.nodeID = member.id.rawValue
-            try await self.raftAdmin(request)
+            try await self.raftAdmin(request, allowsReturn: true)
         }
         var command = LogCommand()
         command.deregister.node = name

@@ -1,4 +1,5 @@
 import APIAnswers
+import Admission
 import ClusterAPI
 import HTTPAPI
 import JSON
@@ -30,17 +31,23 @@ enum OperatorHandlers {
                 400, "Must specify either ?id with the server's ID or ?address with IP:port of peer to remove")
         }
         if !id.isEmpty && !address.isEmpty { throw APIError(400, "Must specify only one of ?id or ?address") }
-        let servers = ServerHealth.all(try await self.status(api))
-        let found = servers.first { id.isEmpty ? $0.member.address == address : $0.isCalled(id) }
+        var members: [PeerMember] = ServerHealth.all(try await self.status(api)).map(\.member)
+        // Autopilot may have removed the server already. The request then keeps it from returning.
+        for permit in try api.server.currentView.map({ Ledger($0.registry).returnPermits }) ?? [] {
+            var member = PeerMember()
+            (member.id, member.name, member.address) = (permit.id.rawValue, permit.name, permit.address)
+            members.append(member)
+        }
+        let found: PeerMember? = members.first { id.isEmpty ? $0.address == address : $0.isCalled(id) }
         guard let found else {
             let what = id.isEmpty ? "address \"\(address)\"" : "id \"\(id)\""
             throw APIError(500, "\(what) was not found in the Raft configuration")
         }
         var admin = PeerRaftAdmin()
         admin.kind = .remove
-        admin.nodeID = found.member.id
-        admin.address = found.member.address
-        admin.name = found.member.name
+        admin.nodeID = found.id
+        admin.address = found.address
+        admin.name = found.name
         try await self.perform(admin, api)
         return .empty
     }
@@ -51,7 +58,7 @@ enum OperatorHandlers {
         let id = request.query["id"]
         if !id.isEmpty {
             let servers = ServerHealth.all(try await self.status(api))
-            guard let target = servers.first(where: { $0.isCalled(id) && $0.isVoter }) else {
+            guard let target = servers.first(where: { $0.member.isCalled(id) && $0.isVoter }) else {
                 throw APIError(500, "id \"\(id)\" was not found in the Raft configuration")
             }
             admin.nodeID = target.member.id
@@ -63,6 +70,6 @@ enum OperatorHandlers {
     }
 }
 
-extension ServerHealth {
-    fileprivate func isCalled(_ id: String) -> Bool { id == self.uuid || id == NodeID(self.member.id).description }
+extension PeerMember {
+    fileprivate func isCalled(_ id: String) -> Bool { id == NodeID(self.id).uuid || id == NodeID(self.id).description }
 }

@@ -36,12 +36,14 @@ import Units
     @Test(
         arguments: [
             ("dhhr", 0), ("hhdhhr", 2), ("dhhhddrrr", 0),
-            // No server has replaced it, or not for long enough, or it joined before the dead one failed.
-            ("dhhh", nil), ("dhhn", nil), ("Dhhr", nil), ("dhhhh", nil),
-            // Only a server that joined in addition counts as a replacement.
-            ("dhr", nil), ("dr", nil), ("ddhrr", nil), ("ddhhrr", 0),
+            // The order of the join and the failure does not matter.
+            ("dhhh", 0), ("Dhhr", 0), ("DDhrr", 0), ("Ddhrr", 1),
+            // The newest server is not stable yet, or three voters would not remain.
+            ("dhhn", nil), ("dhr", nil), ("dr", nil),
+            // Five voters shrink only by two.
+            ("dhhhh", nil), ("ddhhrr", 0),
             // Most of the remaining servers would be unhealthy.
-            ("duhr", nil), ("duhhr", 0), ("hhhr", nil), ("", nil),
+            ("duhr", nil), ("duhhhr", 0), ("hhhr", nil), ("", nil),
         ] as [(String, Int?)])
     func aDeadServerGoesOnceAnotherHasTakenItsPlace(_ text: String, _ expected: Int?) {
         #expect(self.removed(text) == expected)
@@ -52,6 +54,29 @@ import Units
         #expect(self.removed("dhhr") { $0.minQuorum = 4 } == nil)
         #expect(self.removed("dhhr") { $0.minQuorum = 3 } == 0)
         #expect(self.removed("dhhn") { $0.serverStabilizationTime = .zero } == 0)
+    }
+
+    @Test func theIntendedNumberRemains() {
+        for (text, expected) in [("dhhhr", nil), ("ddhrr", nil), ("Ddhhhr", 2)] as [(String, UInt64?)] {
+            #expect(DeadServers.toRemove(from: self.servers(text), AutopilotSettings(), intended: 5)?.id == expected)
+        }
+    }
+
+    @Test func aReplacementDoesNotChangeTheIntendedNumber() {
+        func next(_ stored: Int?, expected: Int, voters: Int, healthy: Nanoseconds = .seconds(10)) -> Int {
+            var servers = self.servers(String(repeating: "h", count: voters))
+            for place in servers.indices { servers[place].state = .healthy(healthy) }
+            return IntendedVoters.next(after: stored, expected: expected, servers: servers)
+        }
+        // A new cluster, and upgraded ones: grown, shrunk, and in a replacement.
+        #expect((1...7).map { next(nil, expected: $0, voters: $0) } == [3, 3, 3, 4, 5, 6, 7])
+        #expect(next(nil, expected: 3, voters: 5) == 5 && next(nil, expected: 5, voters: 3) == 3)
+        #expect(next(nil, expected: 0, voters: 4) == 3 && next(nil, expected: 3, voters: 6) == 3)
+        // Joins and removals.
+        #expect((1...7).map { next(5, expected: 5, voters: $0) } == [3, 3, 3, 5, 5, 5, 5])
+        #expect(next(3, expected: 3, voters: 4, healthy: .seconds(86_400)) == 3)
+        #expect(next(3, expected: 5, voters: 5) == 3)
+        #expect(next(3, expected: 3, voters: 5, healthy: IntendedVoters.growthTime) == 5)
     }
 
     @Test func aNewIncarnationTakesItsOwnPlace() {
@@ -90,7 +115,7 @@ import Units
             left.removeAll { $0 == gone }
             let healthy = left.count { if case .healthy = $0.state { true } else { false } }
             let isRight =
-                gone.state == .dead(since: 100) && text.contains("r") && left.count == voters - 1
+                [.dead(since: 100), .dead(since: 300)].contains(gone.state) && left.count == voters - 1
                 && healthy * 2 > voters
                 && left.count >= 3 && left.count >= settings.minQuorum
             if !isRight { Issue.record("\(text): server \(gone.id) is removed, \(left) stay") }

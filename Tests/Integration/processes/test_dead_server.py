@@ -1,8 +1,8 @@
 # takes: 45 s
-"""Autopilot: one of three servers is lost forever.
+"""Autopilot: one of three servers is lost.
 
 It stays in the cluster until a new server with another name has joined and is healthy. Then the leader removes it from
-the configuration and the catalog, and refuses it from then on.
+the configuration and the catalog, and it joins as a new server if it returns.
 """
 
 from harness import OPEN, SERAI, eventually, run, stays
@@ -52,5 +52,5 @@ def test_a_dead_server_is_removed_when_its_replacement_is_stable(cluster, folder
     assert not dead.logged("was removed from the cluster")
     dead.start(wait=False)
     eventually(lambda: dead.logged("was removed from the cluster"))
-    assert first.voters() == AFTER
+    eventually(first.voters, lambda names: names == everybody)
     assert new.put("/v1/kv/a", "yes") is True

@@ -18,6 +18,12 @@ public enum DeadServers {
             self.joined = joined
             self.state = state
         }
+
+        var deadSince: UInt64? { if case .dead(let since) = self.state { since } else { nil } }
+
+        func isHealthy(for time: Nanoseconds) -> Bool {
+            if case .healthy(let lasted) = self.state { lasted >= time } else { false }
+        }
     }
 
     public enum State: Sendable, Equatable {
@@ -29,33 +35,30 @@ public enum DeadServers {
         case dead(since: UInt64)
     }
 
-    /// Removes at most one server at a time, and only if all of these are true:
-    /// - Another server has replaced it: a voter that joined after it became silent, and has been healthy for long enough.
-    /// - Fewer than half of the voters are dead, with the half rounded down (Consul's rule). So one of four may be
-    ///   removed, but none of three.
-    /// - Most voters are healthy, and the minimum number of voters in the settings remains.
-    public static func toRemove(from servers: [Candidate], _ settings: AutopilotSettings) -> Candidate? {
-        guard settings.cleanupDeadServers else { return nil }
-        let voters = servers.filter(\.isVoter)
-        var dead = 0
-        var healthy = 0
-        for voter in voters {
-            switch voter.state {
-            case .healthy: healthy += 1
-            case .unwell: break
-            case .dead: dead += 1
-            }
-        }
-        guard dead < voters.count / 2, healthy > voters.count / 2 else { return nil }
-        return servers.first { server in
-            guard case .dead(let since) = server.state else { return false }
-            if server.isVoter, voters.count <= settings.minQuorum { return false }
+    /// Returns the server that has been dead for the longest time, if all of these are true:
+    /// - The intended number of voters remains, and so does the minimum in the settings.
+    /// - An odd number of voters shrinks by two or to that limit. Four voters survive no more failures than four of five.
+    /// - Most voters are healthy.
+    /// - The newest living voter has been healthy for long enough.
+    public static func toRemove(
+        from servers: [Candidate], _ settings: AutopilotSettings, intended: Int = IntendedVoters.minimum
+    ) -> Candidate? {
+        let voters: [Candidate] = servers.filter(\.isVoter)
+        let healthy: Int = voters.count { $0.isHealthy(for: .zero) }
+        let newest: Candidate? = voters.filter { $0.deadSince == nil }.max { $0.joined < $1.joined }
+        guard settings.cleanupDeadServers, 2 * healthy > voters.count,
+            newest?.isHealthy(for: settings.serverStabilizationTime) == true
+        else { return nil }
+        let isKept: Bool =
+            !voters.count.isMultiple(of: 2) && voters.count(where: { $0.deadSince != nil }) == 1
+            && voters.count - 1 > max(intended, Int(clamping: settings.minQuorum))
+        let surplus: [Candidate] = servers.filter { server in
+            if server.isVoter, isKept { return false }
+            let remaining: Int = voters.count - (server.isVoter ? 1 : 0)
+            guard server.deadSince != nil, remaining >= intended, remaining >= settings.minQuorum else { return false }
             // A new incarnation of the same server replaces the old one automatically in one step, see `Replica.promoteJoined`.
-            if servers.contains(where: { $0.name == server.name && $0.id != server.id }) { return false }
-            return voters.contains { voter in
-                guard case .healthy(let time) = voter.state else { return false }
-                return voter.joined > since && time >= settings.serverStabilizationTime
-            }
+            return !servers.contains { $0.name == server.name && $0.id != server.id }
         }
+        return surplus.min { ($0.deadSince ?? 0) < ($1.deadSince ?? 0) }
     }
 }

@@ -1,3 +1,4 @@
+import Admission
 import ClusterAPI
 import Logging
 import Protocol
@@ -14,7 +15,7 @@ public final class PeerObservations: Sendable {
     public init() {}
 }
 
-/// The leader stores the settings of autopilot, and removes dead servers after others have replaced them. See Consul's API
+/// The leader stores the settings of autopilot, and removes dead servers beyond the intended number. See Consul's API
 /// documentation, "Operator" and "Autopilot".
 struct Autopilot<Ports: MemberPorts>: RepeatedJob {
     let server: Ports
@@ -28,13 +29,39 @@ struct Autopilot<Ports: MemberPorts>: RepeatedJob {
         AutopilotSettings.stored(in: self.registry)
     }
 
-    func work() async {
+    func work() async throws {
         guard self.server.isLeader else {
             return self.server.observations.stability.withLock { $0 = ServerStability() }
         }
         if self.stored.document == nil { await self.storeSettings() }
         let servers: [DeadServers.Candidate] = await self.examine(at: self.server.surroundings.now())
-        if let dead = DeadServers.toRemove(from: servers, self.stored.settings) { await self.remove(dead: dead) }
+        guard !servers.isEmpty, let registry = self.server.currentView?.registry else { return }
+        let intended: Int = try await self.recordIntendedVoters(among: servers, in: registry)
+        try await self.withdrawPermits(of: servers, in: registry)
+        if let dead = DeadServers.toRemove(from: servers, self.stored.settings, intended: intended) {
+            try await self.remove(dead: dead, intended: intended)
+        }
+    }
+
+    private func recordIntendedVoters(among servers: [DeadServers.Candidate], in registry: Registry) async throws -> Int
+    {
+        let stored: Int? = IntendedVoters.stored(in: registry)
+        let count: Int = IntendedVoters.next(after: stored, expected: self.server.expectedVoters, servers: servers)
+        guard count != stored, registry.hasDocuments, stored != nil || servers.count >= IntendedVoters.minimum else {
+            return count
+        }
+        try await self.server.write(DocumentStore.putting(IntendedVoters.document(count, in: registry)))
+        self.server.logger.info("autopilot keeps this number of voters", metadata: ["voters": "\(count)"])
+        return count
+    }
+
+    /// A permit ends when a healthy server has its name, or when there are too many newer ones.
+    private func withdrawPermits(of servers: [DeadServers.Candidate], in registry: Registry) async throws {
+        let healthy: [String] = servers.filter { $0.isHealthy(for: .zero) }.map(\.name)
+        for (place, permit) in Ledger(registry).returnPermits.enumerated()
+        where healthy.contains(permit.name) || place >= ReturnPermit.countMax {
+            try await self.server.record(permit, isGranted: false)
+        }
     }
 
     /// Stores the settings from the first leader's configuration. Existing settings are never replaced.
@@ -64,6 +91,10 @@ struct Autopilot<Ports: MemberPorts>: RepeatedJob {
                 found.map { ($0.member.id, $0.isHealthy(settings)) }, at: now, wallTime: self.server.wallTime)
             return stability
         }
+        // A new leader may not have applied the stored number yet, and a change that is not committed may be lost.
+        guard registry.appliedTerm.rawValue == status.term, status.commit >= status.configurationIndex else {
+            return []
+        }
         return found.map { server in
             var candidate = DeadServers.Candidate(
                 id: server.member.id, name: server.member.name, isVoter: server.isVoter,
@@ -81,14 +112,18 @@ struct Autopilot<Ports: MemberPorts>: RepeatedJob {
         }
     }
 
-    private func remove(dead server: DeadServers.Candidate) async {
+    private func remove(dead server: DeadServers.Candidate, intended: Int) async throws {
+        let id = NodeID(server.id)
+        try await self.server.record(
+            ReturnPermit(id: id, name: server.name, address: self.server.address(of: id) ?? ""), isGranted: true)
         var request = PeerRaftAdmin()
         request.kind = .remove
         request.nodeID = server.id
         let response = await self.server.remove(request, by: "autopilot")
         if response.error.isEmpty {
             self.server.logger.notice(
-                "removed a dead server because another has replaced it", metadata: ["name": "\(server.name)"])
+                "removed a dead server because enough voters remain",
+                metadata: ["name": "\(server.name)", "intended_voters": "\(intended)"])
         } else {
             self.server.logger.warning(
                 "a dead server could not be removed",

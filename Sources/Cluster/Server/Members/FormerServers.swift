@@ -11,7 +11,8 @@ public struct FormerServers: Sendable {
     public private(set) var index: LogIndex = .zero
     /// Some of them may have been revoked since that configuration.
     public private(set) var members: [Member] = []
-    private var known: Configuration = .empty
+    /// That configuration.
+    private(set) var known: Configuration = .empty
 
     public init() {}
 

@@ -25,6 +25,32 @@ extension MemberPorts {
     private static var changeInProgress: String { "another membership change is in progress: try again" }
 
     public func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) {
+        try await self.raftAdmin(request, allowsReturn: false)
+    }
+
+    /// Writes or deletes a permit. A cluster that can't store documents yet has none.
+    func record(_ permit: ReturnPermit, isGranted: Bool) async throws(ClusterError) {
+        guard let registry = self.currentView?.registry, registry.hasDocuments,
+            Ledger(registry).returnPermits.contains(where: { $0.id == permit.id }) != isGranted
+        else { return }
+        let document: Document = permit.document
+        try await self.write(
+            isGranted ? DocumentStore.putting(document) : DocumentStore.deleting(document.kind, document.name))
+    }
+
+    /// - Parameter allowsReturn: a server that this request removes may join again by itself.
+    func raftAdmin(_ request: PeerRaftAdmin, allowsReturn: Bool) async throws(ClusterError) {
+        if request.kind == .remove, let member = self.member(namedIn: request) {
+            try await self.record(
+                ReturnPermit(id: member.id, name: member.name, address: member.address), isGranted: allowsReturn)
+        } else if request.kind == .remove, let registry = self.currentView?.registry {
+            // Autopilot may have been faster than the operator.
+            let permits: [ReturnPermit] = Ledger(registry).returnPermits.filter {
+                request.nodeID != 0 ? $0.id.rawValue == request.nodeID : $0.address == request.address
+            }
+            for permit in permits { try await self.record(permit, isGranted: allowsReturn) }
+            if !permits.isEmpty { return }
+        }
         // A leader of an older version removes without this check.
         if request.kind == .remove, self.leader?.isSelf == false, let member = self.member(namedIn: request),
             let obstacle = await self.quorumLoss(without: member.id)

@@ -11,6 +11,8 @@ public protocol MemberPorts: JobPorts, AgentPorts {
     var currentConfiguration: Configuration { get }
     var formerServers: FormerServers { get }
     var ownAddress: String { get }
+    /// `bootstrap_expect`.
+    var expectedVoters: Int { get }
     var conflict: LogConflict? { get }
     var observations: PeerObservations { get }
 

@@ -15,6 +15,7 @@ import Units
 
 extension Server: MemberPorts {
     public var formerServers: FormerServers { self.loop.published.withLock { $0.formerServers } }
+    public var expectedVoters: Int { self.settings.expect }
     public var conflict: LogConflict? { self.loop.published.withLock { $0.conflict } }
 
     public func statusHere() async -> PeerRaftStatus {

@@ -6,8 +6,8 @@ import Units
 
 struct ForceLeaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "force-leave", abstract: "Removes a node that will not come back",
-        discussion: "A client agent that still runs comes back. To keep a node out, use serai cluster shut-out.")
+        commandName: "force-leave", abstract: "Removes a failed node",
+        discussion: "A node that runs again comes back. To keep a node out, use serai cluster shut-out.")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Flag(name: .customLong("prune"), help: "Accepted without effect: the node is always removed completely.")
     var prune = false

@@ -19,6 +19,7 @@ extension SimulatedServer: MemberPorts {
     var currentConfiguration: Configuration { self.published.withLock { $0.configuration } }
     var formerServers: FormerServers { self.published.withLock { $0.formerServers } }
     var ownAddress: String { self.world.addresses.address(of: self.node.slot) }
+    var expectedVoters: Int { self.world.nodes.count }
     var conflict: LogConflict? { self.published.withLock { $0.conflict } }
 
     func address(of id: NodeID) -> String? { self.world.slot(of: id).map(self.world.addresses.address) }
