@@ -23,6 +23,10 @@ extension LocalAgent {
     private func commands(forService name: String, over view: Registry) -> [LogCommand] {
         let (rows, state): (LocalRows, LocalState) = (self.rows, self.currentState())
         var commands: [LogCommand] = []
+        let services: [LogService] = state.services.filter { ByteKey($0.name.asciiLowercased) == ByteKey(name) }
+        let refusals: [String: String] = self.refusals
+        // The instances that keep the view's row, and take only their checks from here.
+        var kept: Set<String> = []
         var statuses: [String: String] = [:]
         for instance in view.health(ofService: name).value
         where ByteKey(instance.node.name.asciiLowercased) == ByteKey(self.settings.nodeName.asciiLowercased) {
@@ -33,10 +37,14 @@ extension LocalAgent {
                 statuses[check.id] = check.status.rawValue
                 if rows.removals[.check(check.id)] != nil { commands.append(self.removal { $0.checkID = check.id }) }
             }
-            commands.append(self.removal { $0.serviceID = id })
+            // A refusal removes nothing from the catalog. It may even come from empty servers that wait for a restore.
+            if refusals[id] == nil || !services.contains(where: { $0.id == id }) {
+                commands.append(self.removal { $0.serviceID = id })
+            } else {
+                kept.insert(id)
+            }
         }
-        for service in state.services
-        where ByteKey(service.name.asciiLowercased) == ByteKey(name) && self.refusals[service.id] == nil {
+        for service in services where refusals[service.id] == nil || kept.contains(service.id) {
             let checks: [LogCheck] = state.checks(of: service).map { check in
                 var check: LogCheck = check
                 // After a start, a check keeps its last known status until it has run.
@@ -45,7 +53,7 @@ extension LocalAgent {
                 }
                 return check
             }
-            commands.append(self.registration(of: service, checks))
+            commands.append(self.registration(of: kept.contains(service.id) ? nil : service, checks))
         }
         return commands
     }
