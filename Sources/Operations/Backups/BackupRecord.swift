@@ -99,8 +99,6 @@ public struct BackupRecord: Sendable, Equatable, Codable {
             var record = restored
             record?.attempt = nil
             record?.unverified = nil
-            // The cluster that has made the backup may still write its series.
-            record?.series = Array(([Self.newSeries()] + (restored?.series ?? [])).prefix(16))
             return record
         }
         let others = (restored?.series ?? []).filter { !record.series.contains($0) }

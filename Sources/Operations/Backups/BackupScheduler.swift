@@ -164,7 +164,12 @@ public final class BackupScheduler: Sendable {
                     let stored = document.flatMap { BackupRecord($0) }
                     // A record that comes with a backup is older than the last look.
                     if isRestored, record == nil, stored != nil { state.times = BackupTimes(at: SystemClock.now()) }
+                    // The backup's cluster may still write its series. A recovery is there at the first look, and keeps it.
+                    let isOfOtherServers: Bool = isRestored && record == nil && state.applied != nil
                     record = isRestored ? BackupRecord.afterRestore(stored, known: record) : stored
+                    if isOfOtherServers, let series = record?.series {
+                        record?.series = [BackupRecord.newSeries()] + series.prefix(15)
+                    }
                 }
                 (state.document, state.applied, state.isRestored) = (document, registry.appliedIndex, isRestored)
                 state.times.see(

@@ -3,6 +3,7 @@
 
 from backups import into, last, number, status, wait_for_more
 from harness import PRODUCTION, SERAI, Cluster, eventually, run
+from rivals import found
 
 
 def test_after_a_new_key_and_a_recovery(folder):
@@ -50,3 +51,20 @@ def test_the_last_backup_of_a_lost_past_is_named_and_kept(folder):
         eventually(lambda: last(survivor) > number(newest) + 3, seconds=90)
         assert newest.exists() and len(survivor.logged("may have writes that a recovery has lost")) == 1
         assert newest.name in survivor.logged("may have writes that a recovery has lost")[0]
+
+
+def test_a_copy_that_gets_the_schedule_after_its_restore_begins_a_series_of_its_own(folder):
+    store = folder / "store"
+    with Cluster(folder, PRODUCTION.sized(1)) as cluster:
+        cluster.expect("two clusters with the same key")
+        original, (copy,) = cluster.servers[0], found(cluster)
+        original.config |= into(store, "1h", retain=1)
+        original.reload()
+        kept = store / eventually(lambda: status(original).get("Last"))["Name"]
+        original.serai("snapshot", "save", folder / "backup")
+        assert "Last" not in status(copy)
+        copy.serai("snapshot", "restore", folder / "backup")
+        copy.config |= into(store, "1s", retain=1)
+        copy.reload()
+        wait_for_more(copy, 3)
+        assert kept.exists()

@@ -88,9 +88,7 @@ struct RetentionTests {
         (restored.attempt, restored.unverified) = (.init(id: 1, server: "s1", time: 0), 5)
         #expect(
             BackupRecord.afterRestore(restored, known: self.record)?.series.dropFirst() == ["bbbbbbbb", "aaaaaaaa"])
-        var alone = BackupRecord.afterRestore(restored, known: nil)
-        #expect(alone?.series.removeFirst() != "bbbbbbbb")
-        #expect(alone == BackupRecord(series: "bbbbbbbb", since: 0))
+        #expect(BackupRecord.afterRestore(restored, known: nil) == BackupRecord(series: "bbbbbbbb", since: 0))
         #expect(BackupRecord.afterRestore(nil, known: self.record) == self.record)
     }
 }
