@@ -135,7 +135,7 @@ public struct MigrationRoutes: Sendable {
     /// Begins a migration, or gives the running one other addresses and another token.
     private func start(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let wish: StartRequest = try Self.body(request)
-        let registry: Registry = try await api.view(.default).registry
+        var registry: Registry = try await api.view(.default).registry
         if let primary = registry.primaryDatacenter {
             throw APIError(409, "this cluster is a secondary of \(primary): leave, migrate, and then join again")
         }
@@ -152,6 +152,11 @@ public struct MigrationRoutes: Sendable {
         }
         var obstacles: [String] = facts.obstacles
         obstacles += try await self.lacking(facts.settings, api).obstacles
+        // The leader changes the record with its first copy, which may have come while Consul was asked.
+        let newest: Registry = try await api.view(.default).registry
+        if record.modifyIndex > 0, let changed = MigrationRecord(in: newest), changed.phase == .following {
+            (registry, record) = (newest, changed)
+        }
         if record.modifyIndex == 0 {
             obstacles += Self.obstaclesToFirstStart(facts, registry)
         } else {
