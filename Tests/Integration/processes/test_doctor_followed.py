@@ -15,7 +15,8 @@ def codes():
     """Those of all findings in the sources. Each finding has a command."""
     sources = {path: path.read_text() for path in (pages.ROOT / "Sources").rglob("*.swift")}
     rules = [text for path, text in sources.items() if "Diagnosis" in path.parts or "import Diagnosis" in text]
-    return {code for text in rules for code in re.findall(rf'(?:[Ff]inding\(|\bcode:)\s*"({CODE})"', text)}
+    one_or_two = rf'(?:[Ff]inding\(|\bcode:)\s*(?:\w+ \? "({CODE})" : )?"({CODE})"'
+    return {code for text in rules for pair in re.findall(one_or_two, text) for code in pair if code}
 
 
 def texts(value, test):

@@ -3,6 +3,7 @@
 # root: it sets rules of nftables
 """New servers have the cluster's key, but not its data or not its datacenter."""
 
+import advice
 import doctor
 import pytest
 from harness import PRODUCTION, Cluster, Load, Mesh, Setting, eventually, stays
@@ -29,12 +30,12 @@ def test_dns_and_the_mesh_go_on_until_the_restore(folder, envoy):
         web.reaches("api")
         known = eventually(lambda: agent.dig("api.service.consul"))
         agent.put("/v1/kv/side", "old")
-        agent.serai("snapshot", "save", folder / "backup")
+        agent.serai("snapshot", "save", agent.folder / "backup.snap")
         with Load(lambda: web.call("api"), pause=0.1):
             rebuild(cluster)
-            doctor.finds(agent, "cluster-empty")
+            finding = doctor.finds(agent, "cluster-empty")
             stays(lambda: agent.dig("api.service.consul") == known, seconds=5)
-            agent.serai("snapshot", "restore", folder / "backup")
+            advice.follow(cluster, agent, finding, token=cluster.operator)
             eventually(lambda: all(node.logged("the servers have another history") for node in cluster.agents))
             stays(lambda: agent.dig("api.service.consul") == known and side(agent) == "old", seconds=3)
 
@@ -61,7 +62,8 @@ def test_an_agent_stays_away_from_a_second_cluster_that_a_late_firewall_rule_has
         with walled(old):
             new = found(cluster, 2, knows=old)
         new[0].put("/v1/kv/side", "new")
-        doctor.finds(agent, "second-cluster", *new, Summary="It is newer")
+        finding = doctor.finds(agent, "second-cluster", *new, Summary="It is newer")
+        assert advice.follow(cluster, old[0], finding).count("to stop") == len(new)
         doctor.finds(new[0], "second-cluster", *old, Summary="It is older")
         stays(lambda: side(agent) == "old", seconds=5)
         agent.config["retry_join"] = addresses(old + new)
@@ -109,12 +111,18 @@ def test_only_servers_of_the_same_datacenter_join_and_no_member_stops(folder):
         member.start()
         assert member.put("/v1/kv/a?dc=eu") is True and member.logged("this server keeps 'eu'")
 
+        member.stop()
+        member.config["datacenter"] = "typo"
+        member.start()
+        finding = doctor.finds(agent, "datacenter-differs", Summary=f"is eu, but that of {member} is not")
+        member.config["datacenter"] = "eu"
+        advice.follow(cluster, agent, finding)
+        eventually(lambda: member.put("/v1/kv/a?dc=eu"))
+
         for node in (member, *cluster.servers[:2], agent):
             node.stop()
             node.config["datacenter"] = "us"
             node.start()
-            if node is member:
-                assert doctor.finds(agent, "datacenter-differs")["Subjects"] == [member.name]
             eventually(lambda: agent.put("/v1/kv/a"))
         assert agent.put("/v1/kv/a?dc=us") is True
         eventually(lambda: "datacenter-differs" not in str(doctor.ask(agent)))
