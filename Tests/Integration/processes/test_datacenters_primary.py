@@ -220,6 +220,8 @@ def test_a_secondary_restarts_without_its_primary_takes_its_place_and_gets_it_ba
     assert refused.returncode == 1 and "-force" in refused.stderr
 
     agent.serai("datacenter", "promote", "-force")
+    # The promotion brings a new root. The agent then renews the leaf with the token that has asked for it.
+    second.expect('can.t be renewed.*reason="ACL not found" service=web')
     agent.delete(f"/v1/acl/token/{token.accessor}")
     assert f"removed: token {lost.accessor}" in accept(third, second)
     first.any_server().start()
