@@ -17,7 +17,7 @@ import Testing
     }
 
     /// In these runs, the removal of a leader or of its follower is lost or undone.
-    @Test(arguments: [92_000_243, 1286, 1314, 1541] as [UInt64])
+    @Test(arguments: [1286, 1314, 1541] as [UInt64])
     func noRevocationKeepsAServerFromItsCluster(seed: UInt64) {
         #expect(Simulation.run(seed: seed, level: 4).outcome == .pass)
     }
@@ -41,6 +41,11 @@ import Testing
     /// One past has lost a voter's disk. The other one needs a voter that has removed its candidate in the first.
     @Test func aRevocationCanHideThatTheVotersAreDivided() {
         #expect(Simulation.run(seed: 96_000_480, level: 4).outcome == .vacuous("no past has a quorum"))
+    }
+
+    /// Disks go back three times, so that each of three servers ends with a past of its own.
+    @Test func threePastsHaveNoQuorum() {
+        #expect(Simulation.run(seed: 92_000_243, level: 4).outcome == .vacuous("no past has a quorum"))
     }
 
     /// Each past has acknowledged writes and two of its five voters. One server never hears the other past's leader.
