@@ -55,7 +55,9 @@ extension Server {
                 summary: "The leader does not add this server: \(refusal).",
                 remedy: "Correct that, and restart this server.", command: "sudo systemctl restart serai")
         }
-        guard let successor = self.generations.successor else { return nil }
+        guard let successor = self.generations.successor else {
+            return self.clusters.serverApart?.isLed == true ? self.findingOfServerApart : nil
+        }
         if successor.survivor.id == self.nodeID, !successor.isRestore {
             return Finding(
                 "node-refused", .critical, subjects: [self.identity.nodeName],

@@ -12,7 +12,7 @@ import Synchronization
 import Transport
 import Units
 
-// What a server says of its cluster, so that others can tell it from another one with the same key.
+// A server describes its cluster, so that others can tell it from another one with the same key.
 extension Server {
     static func clusterGate(
         _ files: ServerFiles, _ settings: ServerSettings, _ loop: ReplicaLoop, _ generations: GenerationGate
@@ -77,7 +77,7 @@ extension Server {
 extension Registry {
     /// True if it has only what new servers have before a restore: their nodes, a CA, and the first token.
     fileprivate var holdsNoData: Bool {
-        self.kvCount == 0 && self.restoreIndex == 0 && self.catalogCounts.services <= 1 && !self.hasLinksDocument
+        self.kvCount == 0 && self.catalogCounts.services <= 1 && !self.hasLinksDocument
             && [StoredAccessPolicy.kind, AccessRole.kind, AuthMethod.kind].allSatisfy {
                 self.documents($0).value.isEmpty
             }

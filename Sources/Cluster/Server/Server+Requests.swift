@@ -238,6 +238,11 @@ extension Server {
 
     private func completed(lease response: PeerResponse) -> PeerResponse {
         guard case .ack(var ack) = response.kind else { return response }
+        if self.clusters.isEmptyBesideData {
+            return .failure(
+                .unavailable,
+                "this cluster is empty, and a second one with its key has data: serai doctor says what to do")
+        }
         ack.trustStep = self.presentAuthority.withLock { $0.secret.finalNumber > 1 ? $0.trustStep : 0 }
         ack.servers = self.currentConfiguration.voters.map(\.address).sorted()
         ack.cluster = self.cluster

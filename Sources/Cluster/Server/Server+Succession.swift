@@ -87,6 +87,11 @@ extension Server {
             return .failed("nothing was changed: this server has no leader. Use a server of the cluster that you keep")
         }
         try await self.greetOtherClusters(searching: true)
+        if self.clusters.isEmptyBesideData {
+            return .failed(
+                "nothing was changed: this cluster is empty, and the other one has data. Run the command on a server there. "
+                    + "To keep this cluster, restore a backup or write a key first")
+        }
         let (second, members) = (self.clusters.secondClusters, self.currentConfiguration.allMembers)
         // After a recovery, the other side still lists this side's server, or the other way round.
         let heirs: [Member] = members.filter { member in

@@ -16,6 +16,7 @@ public final class ClusterGate: Sendable {
         public let isOlder: Bool
         /// When its generation began; 0 if that is unknown.
         public let generationTime: UInt64
+        let isEmpty: Bool
         let seen: NIODeadline
     }
 
@@ -24,6 +25,7 @@ public final class ClusterGate: Sendable {
     private let cluster: @Sendable () -> PeerCluster?
     /// The keys are the ids of their histories.
     private let sighted = Mutex<[UInt64: SecondCluster]>([:])
+    private let lastApart: Mutex<(server: Member, isLed: Bool, seen: NIODeadline)?> = Mutex(nil)
 
     private static let sightedMax: Int = 4
     private static let memory: TimeAmount = .seconds(15)
@@ -40,6 +42,22 @@ public final class ClusterGate: Sendable {
         let own: UInt64? = self.cluster()?.history
         return self.sighted.withLock { $0 }.filter { $0.key != own && $0.value.seen + Self.memory > .now() }
             .sorted { $0.key < $1.key }.map(\.value)
+    }
+
+    /// True if this cluster is empty, and a second one has data. This one was then founded by mistake.
+    public var isEmptyBesideData: Bool {
+        // Each lease asks, and usually nothing was ever sighted.
+        if self.sighted.withLock({ $0.isEmpty }) { return false }
+        return self.secondClusters.contains { !$0.isEmpty } && self.cluster()?.isEmpty == true
+    }
+
+    /// New servers have founded a cluster, and an old one without a quorum may hold the last copy of the data. On either side,
+    /// this is a server of the other one.
+    public var serverApart: (server: Member, isLed: Bool)? {
+        guard let apart = self.lastApart.withLock({ $0 }), apart.seen + Self.memory > .now(),
+            self.cluster()?.isLed != apart.isLed
+        else { return nil }
+        return (apart.server, apart.isLed)
     }
 
     func describe(in hello: inout PeerHello) {
@@ -81,6 +99,11 @@ public final class ClusterGate: Sendable {
             self.note(hello, beside: cluster)
             return Self.refusal(betweenClustersOf: own.name, and: peer.name)
         }
+        if cluster.isStranded(beside: hello.cluster) || hello.cluster.isStranded(beside: cluster),
+            let server = Self.servers(in: hello).first(where: { $0.id == peer.nodeID })
+        {
+            self.lastApart.withLock { $0 = (server, hello.cluster.isLed, .now()) }
+        }
         // Members stay together, so that an upgrade stops none, and a datacenter can be renamed one server at a time.
         guard !isMember, !isListed, !hello.datacenter.isEmpty, hello.datacenter != self.datacenter else { return nil }
         return NodeRefusal(
@@ -94,18 +117,21 @@ public final class ClusterGate: Sendable {
             .otherCluster, "\(one) and \(other) belong to two clusters with the same key: serai doctor says what to do")
     }
 
-    private func note(_ hello: PeerHello, beside own: PeerCluster) {
-        let servers: [Member] = hello.cluster.members.prefix(Self.membersMax)
+    private static func servers(in hello: PeerHello) -> [Member] {
+        hello.cluster.members.prefix(Self.membersMax)
             .filter { NodeIdentity.isValid(name: $0.name) && (try? PeerAddress($0.address)) != nil }
             .map { Member(id: NodeID($0.id), name: $0.name, address: $0.address) }
+    }
+
+    private func note(_ hello: PeerHello, beside own: PeerCluster) {
         let history: UInt64 = hello.cluster.history
         self.sighted.withLock { sighted in
             sighted.makeRoom(for: history, within: Self.sightedMax) { $0.seen }
             sighted[history] = SecondCluster(
-                servers: servers, isRelated: hello.cluster.founding == own.founding,
+                servers: Self.servers(in: hello), isRelated: hello.cluster.founding == own.founding,
                 isOlder: hello.cluster.ageNs > own.ageNs,
                 generationTime: max(Generation(hello.generation)?.time ?? 0, sighted[history]?.generationTime ?? 0),
-                seen: .now())
+                isEmpty: hello.cluster.isEmpty, seen: .now())
         }
     }
 }
@@ -117,6 +143,14 @@ extension ClusterGate: Equatable {
 
 extension PeerCluster {
     fileprivate func lists(_ id: NodeID) -> Bool { self.members.contains { $0.id == id.rawValue } }
+
+    /// A server that has started without a quorum may not know its founding id.
+    fileprivate func isStranded(beside other: PeerCluster) -> Bool {
+        guard !self.isLed, other.isLed, !self.members.isEmpty,
+            !self.members.contains(where: { other.lists(NodeID($0.id)) })
+        else { return false }
+        return self.founding == 0 ? other.isEmpty : other.founding != 0 && other.founding != self.founding
+    }
 
     /// True if both take writes, in different histories.
     fileprivate func isBeside(_ other: PeerCluster) -> Bool {

@@ -96,7 +96,7 @@ struct SnapshotHandlers {
             return .text(
                 200,
                 "The mesh has a new CA. Services get new certificates within seconds. Until then they may refuse each other. "
-                    + "Replace your copies of the root certificate with the new one (serai connect ca roots).\n")
+                    + "Replace your copies of the root certificate if they differ from it (serai connect ca roots).\n")
         } catch {
             api.logger.warning("the mesh's CA could not be checked", metadata: ["reason": "\(error)"])
             return .text(200, "The backup is restored, but the mesh's CA could not be checked: \(error)\n")

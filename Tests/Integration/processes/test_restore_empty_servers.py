@@ -1,4 +1,4 @@
-# takes: 100 s
+# takes: 140 s
 # needs: envoy
 # root: it sets rules of nftables
 """New servers have the cluster's key, but not its data or not its datacenter."""
@@ -6,8 +6,8 @@
 import advice
 import doctor
 import pytest
-from harness import PRODUCTION, Cluster, Load, Mesh, Setting, eventually, stays
-from rivals import addresses, found, side, walled
+from harness import PRODUCTION, SERAI, Cluster, Load, Mesh, Setting, eventually, run, stays
+from rivals import add_agent, addresses, found, side, walled
 
 KEEPS = "only an empty cluster responds"
 
@@ -34,6 +34,9 @@ def test_dns_and_the_mesh_go_on_until_the_restore(folder, envoy):
         with Load(lambda: web.call("api"), pause=0.1):
             rebuild(cluster)
             finding = doctor.finds(agent, "cluster-empty")
+            # The newest file in a store of backups may be that of the empty servers.
+            for verb in ("save", "restore"):
+                cluster.leader().serai("snapshot", verb, folder / "empty.snap")
             stays(lambda: agent.dig("api.service.consul") == known, seconds=5)
             advice.follow(cluster, agent, finding, token=cluster.operator)
             eventually(lambda: all(node.logged("the servers have another history") for node in cluster.agents))
@@ -74,6 +77,46 @@ def test_an_agent_stays_away_from_a_second_cluster_that_a_late_firewall_rule_has
         assert eventually(lambda: side(agent)) == 500
         old[0].start()
         eventually(lambda: side(agent) == "old")
+
+
+def test_an_empty_cluster_beside_one_with_data_keeps_no_agent_and_stops_nothing(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 0)) as cluster:
+        cluster.expect("two clusters with the same key")
+        old = list(cluster.servers)
+        old[0].put("/v1/kv/side", "old")
+        with walled(old):
+            new = found(cluster, 2, knows=old)
+            early = add_agent(cluster, new + old)
+            assert side(early) == 404
+        eventually(lambda: side(early) == "old")
+        assert [side(add_agent(cluster, new + old)) for _ in range(3)] == ["old"] * 3
+        refused = run(SERAI, "operator", "raft", "take-over", "-data-dir", new[0].data, "-confirm", check=False)
+        assert "this cluster is empty" in refused.stderr and side(old[0]) == "old"
+
+
+def test_the_last_copy_of_the_data_is_named_beside_an_empty_cluster(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 1)) as cluster:
+        cluster.expect("ACL not found", "founded without its data")
+        *new, last = cluster.servers
+        cluster.agent().put("/v1/kv/side", "old")
+        eventually(lambda: last.get("/v1/kv/side?stale"))
+        last.kill()
+        for server in new:
+            server.wipe()
+        for server in new:
+            server.config |= {"bootstrap_expect": 2, "retry_join": addresses(new)}
+            server.start(wait=False)
+        eventually(lambda: side(new[0]) == 404)
+        last.start(wait=False)
+        doctor.finds(last, "node-refused", last, Command="raft recover")
+        stays(lambda: "founded without its data" in str(doctor.ask(last)), seconds=16)
+        doctor.finds(new[0], "second-cluster", last, Command="raft recover")
+        recover = [SERAI, "operator", "raft", "recover", "-data-dir", last.data, "-allow-data-loss"]
+        assert "none of this server's members" in run(*recover, check=False).stderr
+        for server in new:
+            server.wipe()
+        run(*recover)
+        eventually(lambda: side(cluster.agent()) == "old")
 
 
 def test_an_agent_returns_when_its_own_servers_do(folder):

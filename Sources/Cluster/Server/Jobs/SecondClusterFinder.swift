@@ -41,6 +41,7 @@ extension Server {
             addresses.formUnion(self.life.withLock { $0.secondCluster.map(\.address) })
         }
         addresses.formUnion(self.clusters.secondClusters.flatMap(\.servers).map(\.address))
+        if let apart = self.clusters.serverApart { addresses.insert(apart.server.address) }
         // Each call has a gate of its own, so that none passes on a generation.
         try await withThrowingDiscardingTaskGroup { group in
             for address in addresses {
@@ -49,11 +50,26 @@ extension Server {
         }
     }
 
+    var findingOfServerApart: Finding? {
+        guard let apart = self.clusters.serverApart else { return nil }
+        let (own, other): (String, String) = (self.identity.nodeName, apart.server.name)
+        let (old, new): (String, String) = apart.isLed ? (own, other) : (other, own)
+        return Finding(
+            apart.isLed ? "node-refused" : "second-cluster", apart.isLed ? .critical : .warning, subjects: [old],
+            summary: "\(old) has no quorum, and \(new) belongs to a cluster that was founded without its data.",
+            remedy:
+                "To keep the data of \(old), stop the servers of the other cluster, and empty their data directories. "
+                + "Then run the command, and start them. If you don't need that data, switch \(old) off.",
+            command: Words.command(
+                Shell.line("sudo serai operator raft recover -data-dir \(path: self.settings.dataDirectory)"),
+                on: apart.isLed ? [] : [Words.host(of: apart.server.address)]))
+    }
+
     var findingOfSecondCluster: Finding? {
         let second: ClusterGate.SecondCluster? = self.clusters.secondClusters.first
         // Versions up to 0.5.0 don't describe their cluster.
         let servers: [Member] = second?.servers ?? self.life.withLock { $0.secondCluster }
-        if servers.isEmpty { return nil }
+        if servers.isEmpty { return self.findingOfServerApart }
         let isOriginal: Bool = servers.contains { self.generations.own?.replaces($0.id) == true }
         let origin: String =
             switch (second?.isRelated ?? true, second?.isOlder ?? true) {
