@@ -1,5 +1,6 @@
 import ClusterAPI
 import Files
+import Logging
 import NodeParts
 import Protocol
 import Raft
@@ -65,15 +66,23 @@ extension Server {
         // A server that was out before may have writes that the cluster lacks.
         guard wasLed, self.conflict == nil else { return }
         let path: String = "\(ServerFiles.logDirectory(self.settings.dataDirectory))/\(LeftCluster.completed)"
-        try? await self.files.run { try OpenFile.replace(path, by: Array(self.clusterID.utf8), via: "\(path).new") }
+        await self.writeMark(Array(self.clusterID.utf8), to: path)
     }
 
     /// - Parameter servers: addresses of the cluster, besides those in the configuration.
     func writeLeavingFile(servers: [String]) async {
         let content: [UInt8] = LeftCluster.content(cluster: self.clusterID, addresses: servers + self.otherServers)
-        // A full disk must not keep a server from leaving.
-        try? await self.files.run { [path = self.leavingFile] in
-            try OpenFile.replace(path, by: content, via: "\(path).new")
+        await self.writeMark(content, to: self.leavingFile)
+    }
+
+    /// A full disk must not keep a server from leaving.
+    private func writeMark(_ content: [UInt8], to path: String) async {
+        do {
+            try await self.files.run { try OpenFile.replace(path, by: content, via: "\(path).new") }
+        } catch {
+            self.logger.warning(
+                "the leave is not recorded: empty the data directory before this server starts again",
+                metadata: ["path": "\(path)", "error": "\(error)"])
         }
     }
 
