@@ -6,6 +6,7 @@ import ClusterAPI
 import Federation
 import HTTPAPI
 import LocalAgent
+import NIOPosix
 import OperatorRoutes
 import Xds
 
@@ -20,6 +21,7 @@ struct NodeAssembly: Sendable {
         let (role, configuration): (NodeRole, AgentConfiguration) = (node.role, node.configuration)
         let store: LocalStore = try await LocalStore.open(
             directory: configuration.dataDirectory, node: role.cluster.identity.nodeName, node.logger)
+        try await NIOThreadPool.singleton.runIfActive { try configuration.recordDrill() }
         let succession: ConsulSuccession = try ConsulSuccession(node)
         // This may replace the stored tokens, so it comes before they are read.
         let hasTakenOver: Bool = try await succession.takeOver(into: store)

@@ -2,12 +2,16 @@ import Certificates
 import Glibc
 import Units
 
-// What the files in the data directory mean for the configuration. These calls block.
+// The files in the data directory settle parts of the configuration. These calls block.
 extension AgentConfiguration {
     mutating func readDataDirectory(_ reader: ConfigurationReader) {
         if self.dataDirectory.isEmpty { return }
         self.settleNodeName(reader)
         self.settleDatacenter(reader)
+        if self.server, reader.flag("drill") == nil, self.hasDataFile(Self.drillFile) {
+            self.isDrill = true
+            self.warnings.append("drill is not set, so this server stays part of its drill: set it to true or false")
+        }
         if self.server, self.hasDataFile("raft/peers.json") {
             self.warnings.append(
                 "\(self.dataDirectory)/raft/peers.json has no effect: remove it. After the loss of the quorum, run "
@@ -18,6 +22,15 @@ extension AgentConfiguration {
                 "\(self.dataDirectory)/\(ClusterSecret.fileName) is the secret of the cluster, and a client agent does not need it. "
                     + "If this node is no longer a server, remove the file and the raft directories beside it")
         }
+    }
+
+    private static let drillFile: String = "drill"
+
+    /// The server of a drill has production's data. It must stay apart when it gets production's configuration, too.
+    public func recordDrill() throws {
+        guard self.server, !self.dataDirectory.isEmpty, self.isDrill != self.hasDataFile(Self.drillFile) else { return }
+        let path: String = "\(self.dataDirectory)/\(Self.drillFile)"
+        if self.isDrill { try SecretFile.write([], to: path) } else { unlink(path) }
     }
 
     private func hasDataFile(_ name: String) -> Bool { Glibc.access("\(self.dataDirectory)/\(name)", F_OK) == 0 }

@@ -89,6 +89,10 @@ def test_a_declared_drill_with_the_settings_of_production_touches_nothing(cluste
     real, agent = list(cluster.servers), cluster.agent()
     drill = found(cluster, 3, knows=real, drill=True, **into(folder / "store", "1s", retain=1))
     restore(cluster, drill[0])
+    drill[0].stop()
+    del drill[0].config["drill"]
+    drill[0].start()
+    assert drill[0].logged("stays part of its drill")
     tester = add_agent(cluster, real + drill, drill=True)
     assert side(tester) == "drill"
     assert "is part of a drill" in agent.serai("join", *addresses(drill), check=False).stderr
