@@ -1,3 +1,4 @@
+import MeshPolicy
 import PreparedQueries
 import Protocol
 import Registry
@@ -150,7 +151,17 @@ struct CommandNeeds {
     private mutating func write(_ service: LogService, onNode node: String) {
         for need in service.needsToWrite { self.ask(written: need) }
         if let stored = self.registry.instance(service.rowID, onNode: node) { self.ask(stored.needToChange) }
+        if service.kind == ServiceInstance.meshGatewayKind { self.joinMeshGateways(as: service.name.asciiLowercased) }
         self.brought[Self.key(node, service.rowID)] = service.name
+    }
+
+    /// Mesh gateways of all names share the calls of other services. So a further name needs more than its own permission, unless
+    /// the name itself says what that permission was granted for.
+    private mutating func joinMeshGateways(as name: String) {
+        if name.contains(ServiceInstance.meshGatewayKind) { return }
+        let present: [String] = self.registry.meshGateways().map(\.service.name.asciiLowercased)
+        guard let first = present.min(), !present.contains(name) else { return }
+        self.needs.append(Need(question: .write(.mesh), otherwise: .write(.service, first)))
     }
 
     private mutating func write(_ check: LogCheck, onNode node: String) {
@@ -233,9 +244,13 @@ struct CommandNeeds {
 
 extension LogService {
     /// The right for the service's name. A proxy gets the calls and the certificate of its destination, so it needs that, too.
+    /// Code in a proxy needs `mesh:write`, as in a config entry.
     public var needsToWrite: [AccessQuestion] {
-        let destination = ServiceInstance(self, node: "").proxiedService
-        return [.write(.service, self.name)] + (destination.map { [.write(.service, $0)] } ?? [])
+        let row = ServiceInstance(self, node: "")
+        var needs: [AccessQuestion] = [.write(.service, self.name)]
+        if let destination = row.proxiedService { needs.append(.write(.service, destination)) }
+        if RawEnvoyConfig.mayRunCode(proxyJSON: row.proxyJSON) { needs.append(.write(.mesh)) }
+        return needs
     }
 
     fileprivate var rowID: String { self.id.isEmpty ? self.name : self.id }

@@ -73,6 +73,9 @@ extension ProxySnapshot {
         for (place, service) in facts.extraAddresses { redirected.virtualPorts[place] = .service(service) }
         var ambiguous: Set<Problem> = []
         for (place, claimed) in claims.all {
+            // A virtual address belongs to its service, whatever an instance says of itself.
+            let stored: Document? = reader.registry.document(VirtualAddress.kind, place.address).value
+            if redirected.virtual[place.address] != nil || stored?.alias == place.address { continue }
             let isShared = claimed.count > 1 || facts.sharedPlaces.contains(place)
             let destination = isShared ? .ambiguous : claimed.values.first
             if IPAddress(place.address) != nil {

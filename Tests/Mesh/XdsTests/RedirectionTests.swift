@@ -93,6 +93,13 @@ struct RedirectionTests {
         }
     }
 
+    @Test func noInstanceTakesTheVirtualAddressOfAnotherService() throws {
+        let place = MeshInstance.Place(address: VirtualAddress(for: "db", attempt: 0).text, port: 5432)
+        let set = try self.snapshot(places: ["api": [place]]).resources()
+        let listener = try set.read(.listener, Self.listener, as: EnvoyListener.self)
+        #expect(try self.chain(listener, place.address, place.port) == "db")
+    }
+
     @Test func theOriginalAddressDecides() throws {
         let place = MeshInstance.Place(address: "10.0.0.5", port: 9090)
         let set = try self.snapshot(places: ["api": [place]]).resources()
