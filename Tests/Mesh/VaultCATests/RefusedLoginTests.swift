@@ -17,13 +17,13 @@ struct RefusedLoginTests {
         #expect(sent == [0, 5, 65, 1_025, 1_985])
     }
 
-    @Test(arguments: [1, 30, 100] as [UInt64])
-    func twoWrongSecretsDontLockTheRole(changeEvery period: UInt64) {
+    @Test(arguments: [1, 30, 100] as [UInt64], [2, 3, 900] as [UInt64])
+    func wrongSecretsDontLockTheRole(changeEvery period: UInt64, count: UInt64) {
         var (refused, sent): (RefusedLogin?, Int) = (nil, 0)
         for second in UInt64(0)..<900 {
             let now = Instant.start + .seconds(second)
             var login = self.wrong
-            login["secret_id"] = .string("wrong \(second / period % 2)")
+            login["secret_id"] = .string("wrong \(second / period % count)")
             do { try refused?.demandTurn(for: login, at: now) } catch { continue }
             (refused, sent) = (RefusedLogin(login, "no", after: refused, at: now), sent + 1)
         }
