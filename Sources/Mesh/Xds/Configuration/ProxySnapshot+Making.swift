@@ -84,7 +84,11 @@ extension ProxySnapshot {
                 upstreams: Self.upstreams(of: listeners, settings, reader, facts))
         case .apiGateway:
             let gateway = registry.apiGateway(registration.service)
-            let upstreams = (gateway?.services ?? []).map { Upstream(toward: $0, settings, reader, facts) }
+            let upstreams: [Upstream] = (gateway?.services ?? []).map { service in
+                var upstream = Upstream(toward: service, settings, reader, facts)
+                gateway?.limit(&upstream.settings, toward: service)
+                return upstream
+            }
             self.init(
                 identity: identity, registration: registration, settings: settings, role: .api(gateway?.ports ?? []),
                 upstreams: upstreams)
@@ -105,6 +109,7 @@ extension ProxySnapshot {
         self.route(reader, facts, after: last)
         self.upstreams += registration.upstreams.filter(\.isQuery).map { Upstream(query: $0, settings, facts) }
         self.noteIgnoredZones(facts)
+        self.boundExtensions()
         self.completeSettings(reader, facts)
         let providers: Set<String> = self.exports.reduce(self.tokenProviders) { $0.union($1.rules.tokenProviders) }
         self.issuers = registry.tokenProviders(providers).map { provider in
@@ -115,6 +120,19 @@ extension ProxySnapshot {
             return TokenIssuer(provider: provider, keys: keys ?? known?.keys ?? "")
         }
         self.noteMissingIssuers(providers)
+    }
+
+    private mutating func boundExtensions() {
+        if self.settings.extensions.isEmpty { return }
+        let chains: (inbound: Int, outbound: Int) =
+            switch self.role {
+            case .sidecar: (1 + self.exports.count + self.registration.localPorts.count, self.upstreams.count)
+            case .api(let ports): (ports.count, ports.count)
+            case .terminating(let services): (services.count, services.count)
+            case .ingress, .mesh: (1, 1)
+            }
+        self.settings.extensions = ExtensionBudget.fit(
+            self.settings.extensions, proxyType: self.registration.kind.rawValue, chains: chains)
     }
 
     private mutating func noteIgnoredZones(_ facts: MeshFacts) {

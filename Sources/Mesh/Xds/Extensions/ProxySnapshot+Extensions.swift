@@ -20,8 +20,9 @@ extension ProxySnapshot {
         var set: ResourceSet = written
         let all: [AppliedExtension] = self.extensions.map { AppliedExtension($0, at: self) }
         for one in all { if let cluster = try one.ownCluster { set.insert(.cluster, cluster) } }
+        let known: [String: MeshCluster] = Dictionary(self.clusters.map { ($0.name, $0) }) { first, _ in first }
         for (name, resource) in written[.listener] {
-            guard let isInbound = self.isInbound(.listener, name) else { continue }
+            guard let isInbound = self.isInbound(.listener, name, known) else { continue }
             // A gateway's listeners are both: calls arrive there, and leave for upstreams.
             let own: [AppliedExtension] = all.filter {
                 $0.source.isInbound == isInbound || self.registration.kind != .sidecar
@@ -35,23 +36,30 @@ extension ProxySnapshot {
             logging.addPlainer(plain)
             set.insert(.listener, logging)
         }
+        if all.contains(where: { $0.source.kind == .authorization }) {
+            set[.route] = try set[.route].mapValues { try $0.withLastRoutes() }
+        }
         let types: [ResourceType: PropertyPatch.Resource] = [.cluster: .cluster, .listener: .listener, .route: .route]
         for (type, kind) in types {
             let patches: [PropertyPatch] = self.extensions.flatMap(\.patches).filter { $0.resource == kind }
             for (name, resource) in set[type] where !patches.isEmpty {
-                let isInbound: Bool? = self.isInbound(kind, name)
-                set.insert(
-                    type, resource.patched(patches.filter { $0.isInbound == isInbound && self.selects($0, name) }))
+                let isInbound: Bool? = self.isInbound(kind, name, known)
+                let service: String? = self.service(ofResource: name, known[name])
+                let own: [PropertyPatch] = patches.filter { patch in
+                    patch.isInbound == isInbound
+                        && (patch.services.isEmpty || patch.services.contains { $0 == service })
+                }
+                set.insert(type, resource.patched(own))
             }
         }
         return set
     }
 
     /// Nil for what extensions leave alone, such as exposed paths and the clusters of collectors.
-    private func isInbound(_ kind: PropertyPatch.Resource, _ name: String) -> Bool? {
+    private func isInbound(_ kind: PropertyPatch.Resource, _ name: String, _ clusters: [String: MeshCluster]) -> Bool? {
         switch kind {
         case .cluster:
-            self.clusters.contains { $0.name == name } ? false : name.hasPrefix(MeshName.localApp) ? true : nil
+            clusters[name] != nil ? false : name.hasPrefix(MeshName.localApp) ? true : nil
         case .listener, .route:
             self.exposedPaths.contains { path in name.prefix { $0 != ":" } == MeshName.exposedPath(path) }
                 ? nil
@@ -60,15 +68,12 @@ extension ProxySnapshot {
         }
     }
 
-    private func selects(_ patch: PropertyPatch, _ name: String) -> Bool {
-        if patch.services.isEmpty { return true }
+    /// The name by which the `Services` of a patch select a resource. Nil for a service of a peer.
+    private func service(ofResource name: String, _ cluster: MeshCluster?) -> String? {
+        if cluster?.targets.first?.service.peer != nil { return nil }
+        if self.upstreams.contains(where: { $0.identity.peer != nil && $0.listenerName == name }) { return nil }
         // The names of routes and listeners begin with that of their service, or are that of its cluster.
-        let cluster: MeshCluster? = self.clusters.first { $0.name == name }
-        // `Services` names no service of a peer.
-        if cluster?.targets.first?.service.peer != nil { return false }
-        if self.upstreams.contains(where: { $0.identity.peer != nil && $0.listenerName == name }) { return false }
-        let service: String = cluster?.targets.first?.service.service ?? String(name.prefix { $0 != ":" })
-        return patch.services.contains(service.asciiLowercased)
+        return (cluster?.targets.first?.service.service ?? String(name.prefix { $0 != ":" })).asciiLowercased
     }
 
     /// The problems that the agent can see. Envoy reports the scripts, modules and values that it refuses.
@@ -94,10 +99,12 @@ extension ProxySnapshot {
         {
             found.append("does not check callers without a certificate: MutualTLSMode is permissive")
         }
-        for name in one.isShared ? [] : one.patches.flatMap(\.services) {
+        if !one.isShared, !one.patches.isEmpty {
             var called: [String] = self.upstreams.filter { $0.identity.peer == nil }.map(\.service)
             called += self.clusters.flatMap(\.identities).filter { $0.peer == nil }.map(\.service)
-            if !called.contains(where: { sameName($0, name) }) { found.append("names \(name), which is no upstream") }
+            let known: Set<String> = Set(called.map(\.asciiLowercased))
+            let unknown: [String] = one.patches.flatMap(\.services).filter { !known.contains($0.asciiLowercased) }
+            found += unknown.prefix(10).map { "names \($0), which is no upstream" }
         }
         return found
     }
