@@ -307,6 +307,7 @@ def mesh(server: Server, n: int) -> Iterator[Row]:
         ("intentions to a destination", LIST, "connect/intentions/match?by=destination&name=popular"),
         ("one intention", SAME, "connect/intentions/exact?source=m5-from0&destination=m5"),
         ("check an intention", SAME, "connect/intentions/check?source=m5-from0&destination=m5"),
+        ("outdated proxies", SAME, "connect/outdated-proxies?destination=m5"),
         ("services of a gateway", SAME, "catalog/gateway-services/in5"),
         ("services of a wide gateway", LIST, "catalog/gateway-services/wide"),
         ("page of a gateway", SAME, "internal/ui/gateway-services-nodes/in5"),

@@ -148,6 +148,20 @@ class KillSidecar(faults.Fault):
         self.run.sidecars.processes["api"].start()
 
 
+class MissedDeny(faults.Fault):
+    """The sidecar of `api` hangs while `web` is denied."""
+
+    target = "agent-1"
+
+    def begin(self) -> None:
+        self.run.sidecars.processes["api"].send(signal.SIGSTOP)
+        self.run.sidecars.let_in(False)
+
+    def end(self) -> None:
+        self.run.sidecars.processes["api"].send(signal.SIGCONT)
+        self.run.sidecars.let_in(True)
+
+
 class TakenPort(faults.Fault):
     """The service `stranger` gets an upstream at a port that another program has. Its Envoy refuses the listener."""
 
@@ -237,7 +251,7 @@ HELD: dict[str, type[faults.Fault]] = repairs.FAULTS | {
     "damage": Damage, "roll-back": RollBack, "replace": Replace, "rebuild": Rebuild, "rolling-upgrade": Upgrade,
     "rolling-restart": faults.Stop, "transfer": Transfers, "line": Line, "kill-sidecar": KillSidecar,
     "taken-port": TakenPort, "refused-token": RefusedToken, "few-files": FewFiles, "long-absence": LongAbsence,
-    "failing-backups": FailingBackups,
+    "failing-backups": FailingBackups, "missed-deny": MissedDeny,
 }  # fmt: skip
 
 
@@ -286,7 +300,7 @@ CODES = {
     "starve": "server-starved", "clock": "clock-skew", "disk-full": "disk-full", "slow-sync": "disk-slow",
     "damage": "disk-damaged", "majority-damage": "disk-damaged", "roll-back": "disk-rolled-back",
     "rolling-upgrade": "mixed-versions", "kill-sidecar": "proxy-unconfigured", "taken-port": "proxy-unconfigured",
-    "clone": "node-copied",
+    "clone": "node-copied", "missed-deny": "proxy-unconfigured",
 }  # fmt: skip
 
 

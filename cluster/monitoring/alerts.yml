@@ -212,6 +212,14 @@ groups:
           summary: A proxy on {{ $labels.instance }} lacks a part of its configuration, or has refused it.
           action: Run `serai connect status` there. It names the proxy and the reason.
 
+      - alert: SeraiProxyIntentionsOutdated
+        expr: max by (job, datacenter, proxy_node, proxy) (serai_mesh_proxy_outdated) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.proxy }} on {{ $labels.proxy_node }} has old intentions, and may admit denied callers."
+          action: Run `serai connect status` for the reason. Repair or stop the proxy.
+
       # The shortest life is one hour, and an agent renews a certificate 18 minutes before its end at the latest.
       - alert: SeraiServiceCertificateExpiring
         expr: serai_mesh_leaf_expiry < 15 * 60

@@ -407,6 +407,20 @@ tests:
               summary: A proxy on a1 lacks a part of its configuration, or has refused it.
               action: Run `serai connect status` there. It names the proxy and the reason.
 
+  - interval: 1m
+    input_series:
+      - series: serai_mesh_proxy_outdated{job="serai", instance="s1", proxy="api-proxy", proxy_node="a1"}
+        values: 1x5
+    alert_rule_test:
+      - {alertname: SeraiProxyIntentionsOutdated, eval_time: 0m, exp_alerts: []}
+      - alertname: SeraiProxyIntentionsOutdated
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: serai, proxy: api-proxy, proxy_node: a1, severity: warning}
+            exp_annotations:
+              summary: api-proxy on a1 has old intentions, and may admit denied callers.
+              action: Run `serai connect status` for the reason. Repair or stop the proxy.
+
   # A certificate of one hour is renewed in time, and the next one is not.
   - interval: 1m
     input_series:

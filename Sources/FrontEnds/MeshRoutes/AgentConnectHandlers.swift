@@ -7,6 +7,7 @@ import JSON
 import LocalAgent
 import MeshCA
 import MeshPolicy
+import Protocol
 import Registry
 import Threads
 import Units
@@ -16,6 +17,7 @@ import Units
 struct AgentConnectHandlers {
     let agent: any LocalAgentAPI
     let mesh: any MeshAPI
+    let builtIn: BuiltInProxies = .init()
 
     func roots(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let isPEM = try request.flag("pem") ?? false
@@ -125,12 +127,25 @@ struct AgentConnectHandlers {
         guard !service.isEmpty else { throw APIError(400, "Missing service name") }
         var request = request
         request.source = .view(.meshPolicy, isCacheHit: true)
+        let id: String = request.query["proxy-id"]
+        let row: LogService? = await self.agent.state().service(id)
+        let block: JSONValue? = row.flatMap { try? JSONValue.parse([UInt8]($0.proxyJson)) }
+        // The caller may speak only for the proxies of this service.
+        let isProxy: Bool = block?.fields["DestinationServiceName"]?.text == service
+        if isProxy { self.builtIn.began(id) }
+        defer { if isProxy { self.builtIn.ended(id) } }
+        let known: UInt64? = UInt64(request.query["index"])
         let fallback = api.settings.intentionFallback
         let query: (Registry) throws(APIError) -> Answer<Shown<ConnectionRules>> = { registry in
             let rules: Answer<DestinationRules> = registry.rules(toward: service, fallback: fallback)
             let settings: Answer<EnvoyOnlySettings> = registry.envoyOnlySettings(service)
+            let index: UInt64 = max(rules.index, settings.index)
+            // A proxy that waits for the next change has this state.
+            if known == max(index, 1) {
+                self.mesh.intentions?.confirmBuiltIn(registry.intentionStamp(of: service), of: service)
+            }
             return Answer(
-                value: Shown(ConnectionRules(rules.value, settings.value)), index: max(rules.index, settings.index),
+                value: Shown(ConnectionRules(rules.value, settings.value)), index: index,
                 watch: rules.watch + settings.watch)
         }
         return try await api.read(request, query) { .json(request, mark: $1, encoding: $0.value) }

@@ -11,6 +11,7 @@ public protocol MeshAPI: Sendable {
     var vault: VaultAuthority? { get }
     var traffic: TrafficStore? { get }
     var credentials: (any MeshCredentials)? { get }
+    var intentions: IntentionLedger? { get }
 
     /// The validity of further certificates, such as this node's own.
     func otherCertificates() async -> [CertificateTimes]
@@ -19,6 +20,8 @@ public protocol MeshAPI: Sendable {
 }
 
 extension MeshAPI {
+    public var intentions: IntentionLedger? { nil }
+
     /// Both throw with Consul's text when there is no mesh.
     func requireAuthority() throws(APIError) -> MeshAuthorityService {
         guard let authority = self.authority else { throw .noMesh }

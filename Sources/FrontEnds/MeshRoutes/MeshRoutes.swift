@@ -13,14 +13,16 @@ public struct MeshRoutes {
     private let connect: AgentConnectHandlers
     private let proxies: ProxyHandlers
     private let traffic: TrafficHandlers
+    private let arrival: ArrivalHandlers
 
     public init(agent: any LocalAgentAPI, mesh: any MeshAPI) {
         self.chains = DiscoveryChainHandlers(mesh: mesh)
         self.authority = AuthorityHandlers(mesh: mesh)
         self.issued = IssuedCertificates(mesh: mesh)
         self.connect = AgentConnectHandlers(agent: agent, mesh: mesh)
-        self.proxies = ProxyHandlers(agent: agent, mesh: mesh)
+        self.proxies = ProxyHandlers(agent: agent, mesh: mesh, builtIn: self.connect.builtIn)
         self.traffic = TrafficHandlers(mesh: mesh)
+        self.arrival = ArrivalHandlers(mesh: mesh)
     }
 
     public var all: [Route] {
@@ -104,6 +106,15 @@ public struct MeshRoutes {
                 .get, "/v1/agent/connect/proxies", self.proxies.list, of: .agent, needs: .byContent,
                 lists: .all(.service),
                 answeredBy: .thisNode),
+            Route(
+                .get, "/v1/connect/outdated-proxies", self.arrival.outdated, of: .service, needs: .byContent,
+                audit: .internalCall),
+            Route(
+                .get, NodePath.heldIntentions, self.arrival.reports, of: .status, needs: .agents,
+                answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
+            Route(
+                .put, NodePath.heldIntentions, self.arrival.record, of: .status, needs: .agents,
+                answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
             Route(
                 .put, NodePath.traffic, self.traffic.report, of: .status, needs: .agents,
                 answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),

@@ -26,6 +26,7 @@ extension ProxyStream {
 struct ProxyHandlers {
     let agent: any LocalAgentAPI
     let mesh: any MeshAPI
+    let builtIn: BuiltInProxies
 
     func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let state = await self.agent.state()
@@ -37,17 +38,17 @@ struct ProxyHandlers {
             return request.caller.permits(
                 state.service(stream.proxyID).map { .read(.service, $0.name) } ?? .read(.operator))
         }
-        return .json(request, encoding: streams.map { ProxyStatus($0.seen(by: request.caller)) })
+        let statuses: [ProxyStatus] = streams.map { stream in
+            var status: ProxyStatus = .init(stream.seen(by: request.caller))
+            if status.isAbsent, self.builtIn.contains(stream.proxyID) { status.BuiltIn = true }
+            return status
+        }
+        return .json(request, encoding: statuses)
     }
 
-    /// These have no problems: the agent can't know whether the built-in proxy runs in place of an Envoy.
+    /// These have no problems: the built-in proxy may run in place of an Envoy.
     private func withoutStream(in state: LocalState, besides known: [ProxyStream]) -> [ProxyStream] {
         let ids = Set(known.map(\.proxyID))
-        return state.services.filter { !$0.kind.isEmpty && !ids.contains($0.id) }.map { service in
-            var stream = ProxyStream(
-                proxyID: service.id, envoyVersion: "", isIncremental: false, since: 0, lastAnswer: nil, resources: [])
-            stream.isConnected = false
-            return stream
-        }
+        return state.services.filter { !$0.kind.isEmpty && !ids.contains($0.id) }.map { ProxyStream(absent: $0.id) }
     }
 }

@@ -64,6 +64,12 @@ extension Registry {
         }
     }
 
+    /// A checksum of the entries that say who may call a service. Nodes of different versions compare it, so it must never change.
+    public func intentionStamp(of destination: String) -> String {
+        let documents: [Document] = self.intentionDocuments(toward: destination).value
+        return DecodedDocuments.value(of: documents) { IntentionStamp(documents) }.text
+    }
+
     private func intentionDocuments(toward destination: String) -> Answer<[Document]> {
         let names = destination == Intention.anyone ? [destination] : [destination, Intention.anyone]
         let kind = ConfigEntry.Kind.serviceIntentions.rawValue
@@ -114,6 +120,19 @@ extension Registry {
     /// Nil when the entry does not exist.
     public func ingressGateway(_ name: String) -> Answer<IngressGateway?> {
         self.configEntry(.ingressGateway, name).map { $0.map { IngressGateway($0) } }
+    }
+}
+
+private struct IntentionStamp: Sendable {
+    let text: String
+
+    /// FNV-1a.
+    init(_ documents: [Document]) {
+        var hash: UInt64 = 0xcbf2_9ce4_8422_2325
+        for document in documents {
+            for byte in document.body { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
+        }
+        self.text = String(hash, radix: 16)
     }
 }
 

@@ -67,10 +67,11 @@ public struct SelfCheck: Sendable {
         for stream in streams {
             let (id, service): (String, String) = (stream.proxyID, state.service(stream.proxyID)?.name ?? "")
             let name: String = id.isEmpty ? "a proxy without an id" : id
-            troubles += stream.problems.map {
-                Trouble(
-                    stream.isConnected ? .proxyIncomplete : .proxyRefused, id, "\(name): \($0.text)",
-                    services: [service, $0.service])
+            troubles += stream.problems.map { problem -> Trouble in
+                var kind: Trouble.Kind = stream.isConnected ? .proxyIncomplete : .proxyRefused
+                if problem.code == .oldIntentions { kind = .proxyOutdated }
+                if problem.code == .awaitsRemote { kind = .proxyAwaitsRemote }
+                return Trouble(kind, id, "\(name): \(problem.text)", services: [service, problem.service])
             }
             // Envoy's own reason may name any service.
             troubles += stream.resources.filter { !$0.refusals.isEmpty }.map {
@@ -80,10 +81,7 @@ public struct SelfCheck: Sendable {
         // The built-in proxy has no stream either. So a sidecar counts only if its own check fails.
         let known: Set<String> = Set(streams.map(\.proxyID))
         for proxy in state.services where !proxy.kind.isEmpty && !known.contains(proxy.id) {
-            let isFailing: Bool = state.checks(of: proxy).contains {
-                $0.serviceID == proxy.id && $0.status == "critical" && !["alias", "maintenance"].contains($0.type)
-            }
-            if isFailing {
+            if state.failsOwnCheck(proxy) {
                 troubles.append(
                     Trouble(.proxyAbsent, proxy.id, "no Envoy runs for \(proxy.id)", services: [proxy.name]))
             }

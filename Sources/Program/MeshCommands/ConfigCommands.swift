@@ -20,6 +20,7 @@ public struct EntryName {
     var name: String
 
     public var text: String { "\(self.kind)/\(self.name)" }
+    var hasIntentions: Bool { self.kind == ConfigEntry.Kind.serviceIntentions.rawValue }
     var path: String { "/v1/config/" + PercentEncoding.of(self.kind) + "/" + PercentEncoding.of(self.name) }
 
     init(kind: String?, name: String?) throws {
@@ -35,7 +36,7 @@ public struct EntryName {
                 "Failed to decode config entry input: Payload does not contain a kind/Kind key at the top level")
         }
         self.kind = kind
-        self.name = entry.text(ofField: "name") ?? ""
+        self.name = entry.text(ofField: "name") ?? ConfigEntry.Kind(rawValue: kind)?.onlyName ?? ""
     }
 }
 
@@ -66,11 +67,15 @@ extension APIClient {
         guard old != nil || reply?.status == 404 else {
             return ["the old entry could not be read, so it is unknown whether this change closes open connections"]
         }
-        let found: [String] = ConfigEntry.interruptions(from: old, to: new)
+        let defaults: ConfigEntry? = kind == .serviceDefaults ? await self.proxyDefaults() : nil
+        let limits: [String] = await self.limitsOfEnvoy(from: old, to: new) + ConfigEntry.movedPorts(from: old, to: new)
+        let found: [String] =
+            ConfigEntry.interruptions(from: old, to: new, defaults: defaults) + limits
+            + (new?.extensionWarnings(after: old) ?? [])
         return kind == .serviceIntentions && !found.isEmpty ? await self.revocationWarnings(name.name) : found
     }
 
-    /// Empty only if the service is known to get nothing but HTTP requests.
+    /// What Envoy can't do when a caller loses its access.
     func revocationWarnings(_ service: String) async -> [String] {
         guard await self.speaksHTTP(service) else { return [ConfigEntry.revocationWarning] }
         if let reply = try? await self.send(
@@ -79,7 +84,9 @@ extension APIClient {
             let rows = try? reply.decoded([InstanceRow<ProxyPorts>].self),
             !rows.contains(where: { $0.Service.Proxy?.passesBytes == true })
         {
-            return []
+            return [
+                "open gRPC streams and WebSockets of a denied caller go on until they end, or the service's Envoy restarts"
+            ]
         }
         return ["at named ports and other TCP ports, this change also closes the open connections of allowed callers"]
     }
@@ -140,6 +147,7 @@ struct ConfigWrite: AsyncParsableCommand {
             throw CommandFailure("Config entry not updated: \(name.text)")
         }
         self.api.showDone("Config entry written: \(name.text)")
+        if name.hasIntentions { await client.warnOfOutdatedProxies(of: name.name) }
         if let warning = answer.headers["x-serai-warning"] { Output.error("Warning: \(name.text): \(warning)") }
         guard let new else {
             return Output.error(
@@ -215,6 +223,7 @@ struct ConfigDelete: AsyncParsableCommand {
             throw CommandFailure("Config entry not deleted: \(entry.text)")
         }
         self.api.showDone("Config entry deleted: \(entry.text)")
+        if entry.hasIntentions { await client.warnOfOutdatedProxies(of: entry.name) }
         for problem in interruptions {
             Output.error("Warning: \(entry.text): \(problem)")
         }

@@ -18,6 +18,11 @@ struct ConnectStatus: AsyncParsableCommand {
         if self.api.format == .json { return Output.line(answer.text) }
         let proxies = try answer.decoded([ProxyStatus].self)
         for line in await AuthorityReport.lines(from: client) { Output.line(line) }
+        Self.show(proxies)
+        await client.warnOfOutdatedProxies(of: "*", isAfterWrite: false)
+    }
+
+    private static func show(_ proxies: [ProxyStatus]) {
         if proxies.isEmpty { return Output.line("No Envoy is connected to this agent.") }
         let types = ["clusters", "endpoints", "listeners", "routes", "secrets"]
         var rows = [
@@ -25,7 +30,8 @@ struct ConnectStatus: AsyncParsableCommand {
         ]
         for proxy in proxies {
             let answer = proxy.Connected == false ? "refused" : proxy.LastAnswer
-            let stream: [String] = proxy.isAbsent ? ["-", "-", "not connected"] : [proxy.Envoy, proxy.Since, answer]
+            let other: [String] = proxy.BuiltIn == true ? ["built-in", "-", "connected"] : ["-", "-", "not connected"]
+            let stream: [String] = proxy.isAbsent ? other : [proxy.Envoy, proxy.Since, answer]
             let start: [String] = [proxy.ProxyID] + stream
             rows.append(
                 start
@@ -55,10 +61,10 @@ struct ConnectStatus: AsyncParsableCommand {
                 }
             }
         }
-        let absent = proxies.filter(\.isAbsent).map(\.ProxyID).joined(separator: ", ")
+        let absent = proxies.filter { $0.isAbsent && $0.BuiltIn != true }.map(\.ProxyID).joined(separator: ", ")
         if !absent.isEmpty {
             Output.line(
-                "No Envoy is connected for \(absent). That is normal for the built-in proxy. Otherwise start Envoy, or "
+                "No Envoy is connected for \(absent). Start it, or "
                     + "read its log: it may have the wrong address or CA for the agent's gRPC port.")
         }
     }

@@ -110,8 +110,10 @@ struct IntentionCreate: AsyncParsableCommand {
         if self.allow, self.deny { throw CommandFailure("Only one of -allow or -deny may be specified.") }
         let bodies = self.file ? try self.arguments.map(self.read) : [try self.fromFlags()]
         let client = try self.api.client()
+        var destinations: Set<String> = []
         for body in bodies {
             let intention: IntentionRow = try self.intention(in: body)
+            destinations.insert(intention.DestinationName)
             let failing = "Error creating intention \"\(intention.text)\""
             let pair = IntentionPath.query([intention.source, intention.DestinationName])
             // An intention with a peer has no id, so it can't be posted.
@@ -144,6 +146,7 @@ struct IntentionCreate: AsyncParsableCommand {
             if intention.Action == "deny" { await client.warnOfRevocation(at: intention.DestinationName) }
         }
         self.api.showAllDone()
+        for destination in destinations.sorted() { await client.warnOfOutdatedProxies(of: destination) }
     }
 
     private func intention(in body: Data) throws -> IntentionRow {
@@ -223,6 +226,7 @@ struct IntentionDelete: AsyncParsableCommand {
             )
         }
         if old.Action == "allow" { await client.warnOfRevocation(at: old.DestinationName) }
+        await client.warnOfOutdatedProxies(of: old.DestinationName)
     }
 }
 
@@ -302,6 +306,7 @@ struct IntentionCheck: AsyncParsableCommand {
         if self.api.format == .json { Output.line(try JSONText.of(answer)) }
         self.api.showStep(answer.Allowed ? "Allowed" : "Denied")
         if let reason = answer.Reason { self.api.showStep(reason) }
+        try await self.api.client().warnOfOutdatedProxies(of: self.arguments[1], isAfterWrite: false)
         if !answer.Allowed { throw CommandFailure("", code: 1) }
     }
 

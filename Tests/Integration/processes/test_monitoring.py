@@ -29,6 +29,8 @@ METRIC = re.compile(r"(?<![\w\"])(?:serai|consul|envoy|process)_\w+")
 LABELS = {"consul_source_service", "consul_destination_service", "consul_destination_service_subset"}
 #: This alert and its metric need a Vault. ../platform/test_vault_ca.py reads the metric.
 NEEDS_VAULT = {"SeraiVaultUnavailable", "serai_mesh_vault_up"}
+#: This exists only during a fault. test_mesh_arrival.py reads it.
+NEEDS_FAULT = {"serai_mesh_proxy_outdated"}
 #: These need a second datacenter. test_doctor_datacenters.py reads the metrics.
 NEEDS_LINK = {
     "SeraiDatacenterLinkDown",
@@ -127,6 +129,7 @@ def test_each_query_of_a_panel_returns_numbers(prometheus, panel):
 def test_each_metric_of_the_alerts_and_panels_exists(prometheus):
     queries = [rule["query"] for rule in prometheus.rules()] + [query for one in PANELS.values() for query in one]
     used = {name for query in queries for name in METRIC.findall(query)} - LABELS - NEEDS_VAULT - NEEDS_LINK
+    used -= NEEDS_FAULT
     used |= {"consul_mesh_active_root_ca_expiry", "consul_mesh_active_signing_ca_expiry"}
     assert len(used) > 50
     eventually(lambda: used - set(prometheus.ask("label/__name__/values")), lambda missing: not missing)

@@ -2,11 +2,13 @@ import AccessPolicy
 import Protocol
 import Units
 
-/// Counts that a node reports to a server.
+/// What a node reports to a server.
 public enum NodeReport: Sendable {
     case accessUses(AccessUseReport)
     /// The encoded calls between services.
     case traffic([UInt8])
+    /// The encoded list of the intentions that the node's proxies enforce.
+    case heldIntentions([UInt8])
 
     fileprivate static let timeout = Nanoseconds.seconds(3)
 
@@ -14,6 +16,7 @@ public enum NodeReport: Sendable {
         switch self {
         case .accessUses(let report): PeerHTTPRequest("PUT", NodePath.accessUses.description, body: report.bytes)
         case .traffic(let bytes): PeerHTTPRequest("PUT", NodePath.traffic.description, body: bytes)
+        case .heldIntentions(let bytes): PeerHTTPRequest("PUT", NodePath.heldIntentions.description, body: bytes)
         }
     }
 }

@@ -18,9 +18,13 @@ extension ProxyConfigurations {
                 "the saved data for the configuration of proxies can't be read: proxies must wait for a server",
                 metadata: ["reason": "\(error)"])
         }
+        if let ports = self.world.agent.exposedChecks?.ports { self.core.checks.range = ports }
+        // The first probe of an exposed check needs its listener.
+        let local: LocalState = await self.world.agent.state()
+        self.obey(self.core.update(local))
         self.tasks = [
             Task { await self.followRegistrations() },
-            Task { await self.follow(.meshPolicy) { state in await self.pass { $0.update(policy: state) } } },
+            Task { await self.followPolicy() },
             Task { await self.followRoots() }, Task { await self.settle() }, Task { await self.followRights() },
             Task { await self.endIdleSeries() }, Task { await self.followPeers() },
         ]
@@ -81,6 +85,13 @@ extension ProxyConfigurations {
             // Collect changes that come together. Also, an agent that is stopping returns at once, so this prevents a
             // busy loop.
             try? await Task.sleep(for: .milliseconds(10))
+        }
+    }
+
+    private func followPolicy() async {
+        await self.follow(.meshPolicy) { state in
+            await self.pass { $0.update(policy: state) }
+            self.ledger.noteChange()
         }
     }
 

@@ -5,6 +5,8 @@ import LocalAgent
 import Logging
 import MeshCA
 import MeshPolicy
+import NIOCore
+import NIOPosix
 import Units
 
 /// The shell of `ProxyCore`. It has the streams, the tasks and the clock. It passes each event to the core, and carries out the
@@ -25,10 +27,14 @@ actor ProxyConfigurations {
     }
 
     let world: Surroundings
+    nonisolated let ledger: IntentionLedger = .init()
+    var arrivals: Arrivals = .init()
     var core: ProxyCore
     /// Executes prepared queries. Nil after `stop`, because the API refers to this actor.
     var api: LocalAPI?
     private(set) var streams: [UInt64: AdsStream] = [:]
+    /// What the last stream of a proxy has left in doubt.
+    private var doubts: [String: AdsSession.Doubts] = [:]
     var followers: [ProxySource: Task<Void, Never>] = [:]
     var tasks: [Task<Void, Never>] = []
     var saving: Task<Void, Never>?
@@ -41,6 +47,7 @@ actor ProxyConfigurations {
     init(_ core: ProxyCore, _ world: Surroundings) { (self.core, self.world) = (core, world) }
 
     func obey(_ directives: [ProxyDirective]) {
+        if let listeners = self.core.takeCheckListeners() { self.world.agent.exposedChecks?.replace(with: listeners) }
         for directive in directives {
             switch directive {
             case .follow(let source, let pause):
@@ -80,16 +87,34 @@ actor ProxyConfigurations {
         let registration: ProxyRegistration = try self.core.registration(of: id)
         let caller: Caller = try await self.world.authorizer(stream.token, registration.service, stream.call.client)
         let grant: Grant? = await self.run(self.core.grantCheck(for: registration), stream, of: registration)
+        let source: String? = await Self.sourceAddress(toward: registration.address)
+        if self.core.isRegistered(id) { self.core.checks.sources[id] = source }
         self.obey(self.core.link(self.world.cluster.otherDatacenters))
         let directives: [ProxyDirective] = try self.core.open(stream.id, at: id, as: registration, caller, grant)
-        stream.resume(self.core.chains[id] ?? [:])
+        stream.resume(self.core.chains[id] ?? [:], self.doubts.removeValue(forKey: id) ?? [:])
         self.streams[stream.id] = stream
         self.obey(directives)
         // The gateway's entry may have changed meanwhile.
         if grant != nil { await self.checkGrants(of: id) }
     }
 
+    /// Connecting a UDP socket sends nothing, and lets the kernel choose the route.
+    private static func sourceAddress(toward host: String) async -> String? {
+        guard let address = try? SocketAddress(ipAddress: host, port: 9),
+            let channel = try? await DatagramBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .connect(to: address).get()
+        else { return nil }
+        defer { channel.close(promise: nil) }
+        return channel.localAddress?.ipAddress
+    }
+
     func close(_ stream: AdsStream, for id: String) {
+        if case let doubts = stream.doubts, !doubts.isEmpty {
+            self.doubts = self.doubts.filter { self.core.isRegistered($0.key) }
+            self.doubts[id] = doubts
+        }
+        _ = self.confirmIntentions(of: id)
+        self.ledger.noteChange()
         self.streams[stream.id] = nil
         self.obey(self.core.close(stream.id, at: id))
     }
@@ -103,6 +128,9 @@ actor ProxyConfigurations {
         guard let service = self.core.proxies[id]?.registration.service,
             (try? await self.world.authorizer(token, service, "")) != nil
         else { return false }
+        if message.hasFailedListener {
+            for stream in self.core.proxies[id]?.streams ?? [] { self.streams[stream]?.doubtListeners() }
+        }
         self.obey(self.core.reported(message, by: id, at: SystemClock.now()))
         return true
     }

@@ -35,21 +35,27 @@ extension ProxyCore {
         let reader = self.policy.reader ?? PolicyReader(registry, facts)
         self.policy.reader = reader
         var registration = proxy.registration
-        // No resource contains the id.
-        registration.id = ""
+        // No resource contains the ids.
+        (registration.id, registration.serviceID) = ("", "")
         var snapshot = proxy.visibility.snapshot(facts) {
             ProxySnapshot(registration, reader, $0, after: proxy.snapshot)
         }
         if registration.kind == .sidecar, !snapshot.exports.isEmpty, self.peers.callees.insert(id).inserted {
             self.work.isUnsaved = true
         }
+        self.exposeChecks(of: proxy.registration, in: &snapshot)
         snapshot.readsServerNames = self.peers.callees.contains(id)
         if self.gates.mark(&snapshot, of: id) { self.work.isUnsaved = true }
-        if snapshot == proxy.snapshot { return self.clear(.encoding(id)) }
+        let stamps: [String: String] = snapshot.intentionStamps(in: registry)
+        if snapshot == proxy.snapshot {
+            self.proxies[id]?.stamps = stamps
+            return self.clear(.encoding(id))
+        }
         for problem in snapshot.problems where self.problems.reported.insert(problem).inserted { self.log([problem]) }
         do {
             let parts = try self.encode(snapshot, proxy.parts)
             self.proxies[id]?.parts = parts
+            self.proxies[id]?.stamps = stamps
             self.clear(.encoding(id))
         } catch {
             return self.raise(.encoding(id), .keepsOld(error), ["proxy": id])
@@ -162,6 +168,7 @@ extension ProxyCore {
                 resources.insert(.secret, secret)
             }
         }
+        if self.isDraining(proxy), let filter = ReadinessFilter.draining { resources.insert(.filter, filter) }
         self.proxies[id]?.resources = resources
         self.work.unsent.insert(id)
     }

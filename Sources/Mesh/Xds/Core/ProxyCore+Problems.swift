@@ -115,11 +115,13 @@ extension ProxyCore {
         var reasons = self.missingViews(of: proxy).filter { !$0.error.isRefusal }.map {
             "the agent does not get \($0.topic.text): \($0.error)"
         }
+        var remote: [Problem] = []
         for topic in proxy.clusters.keys.flatMap(self.catalog.farTopics.of) {
             guard let error = self.problems.views[topic] else { continue }
             let datacenter: String = topic.datacenter ?? self.identity.datacenter
             let place: String = Place.peer(of: datacenter).map { "peer \($0)" } ?? "datacenter \(datacenter)"
-            reasons.append("the agent does not get \(topic.local.text) from the \(place): \(error)")
+            let reason: String = "the agent does not get \(topic.local.text) from the \(place): \(error)"
+            remote.append(Problem(summary: summary, reason: reason, code: .awaitsRemote))
         }
         if self.secrets.trustDomain == nil {
             reasons.append(
@@ -138,7 +140,7 @@ extension ProxyCore {
                 reasons.append("no server has said yet which services the gateway may represent")
             }
         }
-        return reasons.map { Problem(summary: summary, reason: $0) }
+        return reasons.map { Problem(summary: summary, reason: $0) } + remote
     }
 
     /// The views have logged these themselves.

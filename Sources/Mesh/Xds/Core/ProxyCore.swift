@@ -34,6 +34,7 @@ public struct ProxyCore: Sendable {
     var gates: GateHistory
     /// By proxy.
     var chains: [String: HeldChains] = [:]
+    var checks: Checks = .init()
     var problems = Problems()
     /// The saved state, from before the start or from the last save.
     var saved = CachedViews()
@@ -76,6 +77,8 @@ public struct ProxyCore: Sendable {
         /// The encoded snapshot.
         var parts: EncodedParts?
         var snapshot: ProxySnapshot? { self.parts?.snapshot }
+        /// `Registry.intentionStamp` of each service whose intentions are in `parts`.
+        var stamps: [String: String] = [:]
         /// The parts with endpoints and secrets.
         var resources: ResourceSet?
         /// The targets of the snapshot's clusters, by cluster.

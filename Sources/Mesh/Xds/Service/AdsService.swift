@@ -167,6 +167,7 @@ final class AdsService: Sendable {
                     ])
             }
         }
+        if case .request(let request) = input, request.type >= .listener { self.configurations.ledger.noteChange() }
         if stream.claimProgress(), let id = stream.proxy?.id {
             await self.aboutToListen(id)
             await self.configurations.remember(stream.heldChains, of: id)

@@ -40,10 +40,21 @@ final class AdsStream: Sendable {
         set { self.state.withLock { $0.proxy = newValue } }
     }
 
+    var session: AdsSession { self.state.withLock { $0.session } }
+
     var heldChains: HeldChains { self.state.withLock { $0.session.heldChains } }
 
     /// Call this before the first `step`.
-    func resume(_ chains: HeldChains) { self.state.withLock { $0.session.chainsOfLastStream = chains } }
+    func resume(_ chains: HeldChains, _ doubts: AdsSession.Doubts) {
+        self.state.withLock { state in
+            state.session.chainsOfLastStream = chains
+            state.session.doubtsOfLastStream = doubts
+        }
+    }
+
+    var doubts: AdsSession.Doubts { self.state.withLock { $0.session.doubts } }
+
+    func doubtListeners() { if self.state.withLock({ $0.session.doubtListeners() }) { self.mailbox.retry() } }
 
     func step(_ input: AdsSession.Input) throws(XdsError) -> [AdsSession.Directive] {
         let now = SystemClock.wallTime()

@@ -125,12 +125,26 @@ public final class Xds: Sendable {
     /// The ids of the proxies that have a stream.
     public var connected: Set<String> { Set(self.service.streams.compactMap { $0.proxy?.id }) }
 
-    /// The connected proxies, and the refused ones that still try. In order of their ids.
+    public var ledger: IntentionLedger { self.configurations.ledger }
+
+    /// Finds out which intentions the proxies enforce. Nil if nothing can change before `ledger` says so.
+    public func reviewIntentions() async -> [HeldIntentions]? {
+        await self.configurations.reviewIntentions(refused: Set(self.service.refused.map(\.proxyID)))
+    }
+
+    /// The connected proxies, the refused ones that still try, and those with old intentions. In order of their ids.
     public func status() async -> [ProxyStream] {
         let problems = await self.configurations.status()
         var streams = self.service.streams.compactMap(\.status)
         for position in streams.indices { streams[position].problems += problems[streams[position].proxyID] ?? [] }
-        return (streams + self.service.refused).sorted { ($0.proxyID, $0.since) < ($1.proxyID, $1.since) }
+        streams += self.service.refused
+        for (id, obstacle) in await self.configurations.arrivals.overdue {
+            let position: Int = streams.firstIndex { $0.proxyID == id } ?? streams.count
+            if position == streams.count { streams.append(ProxyStream(absent: id)) }
+            streams[position].problems.append(
+                .init(service: "", text: "it may still enforce old intentions: \(obstacle.text)", code: .oldIntentions))
+        }
+        return streams.sorted { ($0.proxyID, $0.since) < ($1.proxyID, $1.since) }
     }
 
     private static func address(_ listener: XdsListener) throws -> SocketAddress {

@@ -40,9 +40,10 @@ extension AdsSession {
             self.withoutEndpoints.subtract(removed)
             self.sendEndpointsAgain(of: changed.map(\.name) + repeated)
         }
+        let exclusive: Set<String> = kind == .listener ? self.exclusive(sent, among: wanted) : []
         return AdsResponse(
             type: kind, nonce: nonce, resources: sent, removed: self.variant == .incremental ? removed + missing : [],
-            new: Set(changed.map(\.name).filter { self[kind].held[$0] == nil }))
+            new: Set(changed.map(\.name).filter { self[kind].held[$0] == nil }), exclusive: exclusive)
     }
 
     /// A changed cluster waits for its endpoints, and Envoy does not request them again.
@@ -66,8 +67,10 @@ extension AdsSession {
         let type = self[kind]
         var changed: [EncodedResource] = []
         func look(_ wanted: EncodedResource) {
-            // A filter is due for a retry: its file may exist by now.
-            let resource = kind == .filter && type.due.contains(wanted.name) ? wanted : type.form(of: wanted)
+            // A filter or a cluster is due for a retry: its file may exist by now.
+            let resource =
+                (kind == .filter || wanted.awaitsFiles) && type.due.contains(wanted.name)
+                ? wanted : type.form(of: wanted)
             if !type.due.contains(resource.name) {
                 if type.held[resource.name]?.version == resource.version, type.doubts[resource.name] == nil { return }
                 if type.refusals[resource.name]?.versions.contains(resource.version) == true { return }
@@ -96,8 +99,9 @@ extension AdsSession {
     }
 
     /// True if the client has all clusters that the resource uses, and will still have them when the resource arrives.
-    private func isReady(_ kind: ResourceType, _ resource: EncodedResource) -> Bool {
-        guard Self.usingClusters.contains(kind) else { return true }
+    func isReady(_ kind: ResourceType, _ resource: EncodedResource) -> Bool {
+        guard kind == .filter || Self.usingClusters.contains(kind) else { return true }
+        if kind == .route, self.routesAwaitingFilters.contains(resource.name) { return false }
         let clusters = self[.cluster].held
         let leaving: Set<String> = self[.cluster].underway?.removed ?? []
         return resource.clusters.allSatisfy { clusters[$0] != nil && !leaving.contains($0) }
@@ -108,8 +112,10 @@ extension AdsSession {
         let type = self[kind]
         guard type.wantsAll else { return [] }
         var gone = Set(type.held.keys.filter { wanted[$0] == nil } + type.doubts.keys.filter { wanted[$0] == nil })
+        if kind == .listener { gone = gone.filter { !self.awaitsSuccessor($0, among: wanted) } }
         if gone.isEmpty || kind != .cluster { return gone.sorted() }
         guard !self.isStillReporting else { return [] }
+        gone.subtract(self.calledClusters.keys)
         for other in Self.usingClusters {
             for name in Set(self[other].held.keys).union(self[other].doubts.keys) {
                 for held in self[other].versions(of: name) {

@@ -43,6 +43,15 @@ public struct AdsSession: Sendable {
     /// Clusters that were sent before the client requested their endpoints.
     var withoutEndpoints: Set<String> = []
     var chainsOfLastStream: HeldChains = [:]
+    /// The drain filters of the chains whose extensions are moving between `SpareFilters`. A request could miss one.
+    var unsettledChains: Set<String> = []
+    var routesAwaitingFilters: Set<String> = []
+    var doubtsOfLastStream: Doubts = [:]
+    /// By listener. True if the client has opened it without `SO_REUSEPORT`.
+    var isExclusive: [String: Bool] = [:]
+    /// The clusters that filters have called, with the number of `retry` inputs for which each must stay. Removing a cluster
+    /// ends the calls to an authorization server, and so denies their requests.
+    var calledClusters: [String: Int] = [:]
 
     /// The maximum number of names that a client may request on one stream.
     public static let namesMax = 65_536
@@ -57,16 +66,19 @@ public struct AdsSession: Sendable {
         switch input {
         case .resources(let resources): self.target = resources
         case .retry:
+            self.calledClusters = self.calledClusters.compactMapValues { $0 > 1 ? $0 - 1 : nil }
             for kind in Self.retried {
                 let names: [String] = self.retriable(kind)
                 self.types[kind.rawValue].due.formUnion(names)
                 // Together, one that is still bad would have the others refused, too.
                 self.types[kind.rawValue].suspects.formUnion(names)
             }
-        case .request(let request):
+        case .request(var request):
+            self.readPortMarks(&request)
             let slot = request.type.rawValue
             if let refused = self.types[slot].settle(request) { directives.append(refused) }
             if !self.types[slot].isOpen { self.types[slot].open(request, self.variant) }
+            self.inheritDoubts(request.type)
             self.types[slot].subscribe(request, self.variant)
             self.types[slot].forgetUnrequested()
             if request.type == .endpoint { self.sendEndpointsAskedFor() }
@@ -75,13 +87,38 @@ public struct AdsSession: Sendable {
             }
         }
         guard var target = self.target else { return directives }
+        self.addReadinessFilter(to: &target)
+        self.addGatesOfBlockedListeners(to: &target)
         for kind in ResourceType.allCases {
-            if kind == .filter { self.addFiltersOfEarlierChains(to: &target) }
+            if kind == .filter {
+                self.addFiltersOfEarlierChains(to: &target)
+                self.orderTokenFilters(in: &target)
+            }
             self.types[kind.rawValue].recognize(target[kind])
             self.types[kind.rawValue].forgetOldRefusals(target[kind])
         }
+        // The first `retry` may come at once.
+        for name in self[.filter].held.values.flatMap({ $0.resource?.clusters ?? [] }) { self.calledClusters[name] = 2 }
         for kind in Self.usingClusters { self.forgetRefusalsWithOtherNeeds(kind, target[kind]) }
         return directives + self.responses(target)
+    }
+
+    /// A route's rules read the tokens that its filter has verified. So the filter gains providers before the route changes, and
+    /// loses them afterwards. A route that can't arrive keeps no provider valid.
+    private mutating func orderTokenFilters(in target: inout ResourceSet) {
+        self.routesAwaitingFilters = []
+        for (name, route) in target[.route] where self[.route].held[name]?.version != route.version {
+            let filter: String = MeshName.tokens(route: name)
+            guard let wanted = target[.filter][filter], let held = self[.filter].held[filter]?.resource,
+                wanted.version != held.version, self[.route].held[name] != nil, self[.route].refusals[name] == nil,
+                route.clusters.allSatisfy({ self[.cluster].refusals[$0] == nil }),
+                let both = try? wanted.verifyingTokens(of: held)
+            else { continue }
+            target[.filter][filter] = both
+            if both.version != held.version, self[.filter].refusals[filter] == nil {
+                self.routesAwaitingFilters.insert(name)
+            }
+        }
     }
 
     static let usingClusters: [ResourceType] = [.listener, .route]
@@ -108,14 +145,18 @@ public struct AdsSession: Sendable {
 
     private static let retried: [ResourceType] = [.cluster, .secret, .listener, .filter]
 
-    /// True if `retry` would send something.
-    var needsRetry: Bool { Self.retried.contains { !self.retriable($0).isEmpty } }
+    /// True if `retry` would send something, now or later.
+    var needsRetry: Bool {
+        Self.retried.contains { !self.retriable($0).isEmpty }
+            || self.calledClusters.keys.contains { self.target?[.cluster][$0] == nil }
+    }
 
     private func retriable(_ kind: ResourceType) -> [String] {
         self[kind].refusals.keys.filter { name in
             guard let resource = self.target?[kind][name] else { return false }
             return kind == .listener
-                ? !self[kind].holdsPlainerForm(of: resource) : kind == .filter || resource.plainer.isEmpty
+                ? !self[kind].holdsPlainerForm(of: resource)
+                : kind == .filter || resource.plainer.isEmpty || resource.awaitsFiles
         }
     }
 }

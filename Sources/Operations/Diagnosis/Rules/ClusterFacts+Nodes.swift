@@ -184,6 +184,17 @@ extension ClusterFacts {
                 remedy: "Mend the config entry or the registration that the text names. "
                     + Self.token("agent:read for that node, and service:read"),
                 command: "serai connect status -token-file operator.token")
+        case .proxyOutdated:
+            Advice(
+                code: "proxy-unconfigured", headline: "New intentions have not reached proxies on",
+                remedy: "Callers that are denied by now may still get through. Repair or stop these proxies. "
+                    + Self.token("agent:read for that node, and service:read"),
+                command: "serai connect status -token-file operator.token")
+        case .proxyAwaitsRemote:
+            Advice(
+                code: "proxy-unconfigured", headline: "Proxies wait for another datacenter or a peer on",
+                remedy: "Check the name of that datacenter or peer, and the link to it. If both are right, "
+                    + "the agent's log says why it gets nothing from there.")
         case .proxyAbsent:
             Advice(
                 code: "proxy-unconfigured", headline: "Registered proxies don't ask for their configuration on",
@@ -193,7 +204,9 @@ extension ClusterFacts {
         case .plainConnections:
             Advice(
                 code: "plain-connections", headline: "Connections without mutual TLS still arrive on",
-                remedy: "No intention applies to them. Give their callers sidecars, then set MutualTLSMode to strict. "
+                remedy:
+                    "No intention applies to them. Give their callers sidecars, and set Expose.Checks for health checks. "
+                    + "Then set MutualTLSMode to strict. "
                     + "The callers are among the peers of Envoy that the command lists.",
                 command: "sudo ss -tnp state established")
         case .serversWentBack:

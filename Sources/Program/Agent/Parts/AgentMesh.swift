@@ -128,6 +128,7 @@ struct NodeMesh: MeshAPI {
     var authority: MeshAuthorityService? { self.certificates.authority }
     var vault: VaultAuthority? { self.certificates.vault }
     var credentials: (any MeshCredentials)? { self.certificates.manager }
+    var intentions: IntentionLedger? { self.sidecars.xds.ledger }
     func otherCertificates() -> [CertificateTimes] { self.certificates.ownCertificate.map { [$0] } ?? [] }
     func proxies() async -> [ProxyStream] { await self.sidecars.xds.status() }
 }

@@ -20,6 +20,8 @@ final class AgentProxies: NodePart {
     private let certificates: ListenerCertificates
     private let agent: LocalAgent
     private let connectionChecks: BackgroundTask = BackgroundTask()
+    private let intentions: IntentionReporter
+    private let reporting: BackgroundTask = .init()
     /// The certificates of `ports.grpc_tls`.
     private let tls = Mutex<ServerTLS?>(nil)
 
@@ -68,6 +70,7 @@ final class AgentProxies: NodePart {
             isSettled: { await agent.isSettled() }, aboutToListen: { await agent.hurryChecks(of: $0) },
             logger: node.logger)
         self.xds = xds
+        self.intentions = IntentionReporter(node.role, xds)
         self.node = node
         self.certificates = certificates
         self.agent = agent
@@ -98,8 +101,9 @@ final class AgentProxies: NodePart {
     /// The node's services must be registered before. When this returns, all addresses accept connections.
     func start() async throws {
         let listeners = try self.listeners()
+        if !listeners.isEmpty { await self.xds.start() }
+        self.reporting.start { await self.intentions.run() }
         if listeners.isEmpty { return }
-        await self.xds.start()
         for (key, listener) in listeners {
             do {
                 try await self.xds.listen(listener)
@@ -118,7 +122,7 @@ final class AgentProxies: NodePart {
         return [
             .gauge("serai.mesh.proxies", streams.count(where: \.isConnected)),
             .gauge("serai.mesh.proxies_with_problems", troubled),
-        ]
+        ] + self.intentions.metrics(of: streams)
     }
 
     /// New connections get the new certificates. Open streams continue.
@@ -131,6 +135,7 @@ final class AgentProxies: NodePart {
     /// told that the node's services are gone.
     func stop(_ stage: StopStage) async {
         self.connectionChecks.cancel()
+        self.reporting.cancel()
         if stage == .work { await self.xds.letGo() }
         if stage == .resources { await self.xds.stop() }
     }

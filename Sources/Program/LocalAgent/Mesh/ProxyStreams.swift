@@ -1,3 +1,14 @@
+import Protocol
+
+extension LocalState {
+    /// True if a check says that the proxy itself does not run.
+    public func failsOwnCheck(_ proxy: LogService) -> Bool {
+        self.checks(of: proxy).contains {
+            $0.serviceID == proxy.id && $0.status == "critical" && !["alias", "maintenance"].contains($0.type)
+        }
+    }
+}
+
 /// A proxy's xDS stream to this agent, for monitoring.
 public struct ProxyStream: Sendable, Equatable {
     /// What the proxy was sent of one type (`clusters`, `endpoints`, `listeners`, `routes`, `secrets`).
@@ -43,6 +54,8 @@ public struct ProxyStream: Sendable, Equatable {
         public enum Code: String, Sendable {
             case ignoredSetting = "ignored-setting"
             case unresolvedHost = "unresolved-host"
+            case oldIntentions = "old-intentions"
+            case awaitsRemote = "awaits-remote"
             case other
         }
 
@@ -88,5 +101,11 @@ public struct ProxyStream: Sendable, Equatable {
         self.lastAnswer = lastAnswer
         self.unreachable = unreachable
         self.resources = resources
+    }
+
+    /// A registered proxy that does not ask for a stream.
+    public init(absent id: String) {
+        self.init(proxyID: id, envoyVersion: "", isIncremental: false, since: 0, lastAnswer: nil, resources: [])
+        self.isConnected = false
     }
 }

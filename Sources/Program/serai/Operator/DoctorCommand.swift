@@ -3,6 +3,7 @@ import ArgumentParser
 import Diagnosis
 import Doctor
 import JSON
+import MeshCommands
 import Terminal
 import Units
 
@@ -32,6 +33,10 @@ struct DoctorCommand: AsyncParsableCommand {
             Output.line(writer.text().trimmed)
         } else {
             Output.line(report.text(emphasize: Output.head))
+            // Such an agent can't tell of its proxies. Only servers with a leader can.
+            if report.worst == .warning, report.findings.contains(where: { $0.code == "agent-unreachable" }) {
+                try await self.api.client().warnOfOutdatedProxies(of: "*", isAfterWrite: false)
+            }
         }
         if let worst = report.worst { throw CommandFailure("", code: worst == .critical ? 2 : 1) }
     }
