@@ -72,6 +72,8 @@ public struct AgentChain: Codable, Sendable {
         public var SNI: String?
         @WriteOnly var Name: String?
         var PrioritizeByLocality: Priority?
+
+        public var prefersNearby: Bool { self.PrioritizeByLocality?.Mode == "failover" }
     }
 
     var ServiceName: String
@@ -85,7 +87,7 @@ public struct AgentChain: Codable, Sendable {
     public var Nodes: JSONMap<Node>
     public var Targets: JSONMap<Target>
 
-    public var prefersNearby: Bool { self.Targets.pairs.contains { $0.value.PrioritizeByLocality?.Mode == "failover" } }
+    public var prefersNearby: Bool { self.Targets.pairs.contains { $0.value.prefersNearby } }
 }
 
 extension AgentChain {

@@ -40,9 +40,9 @@ public struct IntentionExplanation: Sendable {
             "There is no intention for this source with the Peer \(self.peer ?? ""). No other admits a peer."
         case .noIntention: "No intention matches, \(byDefault)."
         case .intention: "\(name.capitalizedFirst) decides."
+        case .permission(let place) where self.verdict.needsToken(at: place):
+            "Permission \(place + 1) of \(name) decides. It needs a token, and this check has none."
         case .permission(let place): "Permission \(place + 1) of \(name) decides."
-        case .noPermission where self.verdict.hasPermissionWithToken:
-            "No permission of \(name) matches this request, \(byDefault). Some need a token, and this check has none."
         case .noPermission: "No permission of \(name) matches this request, \(byDefault)."
         case .noToken: "\"\(self.destination)\" only admits requests with a token, and this check has none."
         case .unreadRequest where self.isAboutRequest:
@@ -78,9 +78,9 @@ public struct IntentionExplanation: Sendable {
 }
 
 extension Verdict {
-    fileprivate var hasPermissionWithToken: Bool {
+    fileprivate func needsToken(at place: Int) -> Bool {
         guard case .permissions(let permissions)? = self.intention?.rule else { return false }
-        return permissions.contains { $0.token != nil }
+        return permissions[place].token != nil
     }
 }
 

@@ -59,6 +59,12 @@ public struct ServiceRow<Block: Decodable & Sendable>: Decodable, Sendable {
     public var Proxy: Block?
     var Weights: CallWeights?
     var TaggedAddresses: [String: TaggedAddress]?
+    var Locality: Area?
+
+    struct Area: Decodable, Sendable {
+        var Region: String?
+        var Zone: String?
+    }
 
     struct TaggedAddress: Decodable, Sendable {
         var Address: String?
@@ -67,6 +73,11 @@ public struct ServiceRow<Block: Decodable & Sendable>: Decodable, Sendable {
 
     public var id: String { self.ID ?? "" }
     public var name: String { self.Service ?? "" }
+    /// Nil without a region.
+    public var nearness: Nearness? {
+        guard let region = self.Locality?.Region, !region.isEmpty else { return nil }
+        return Nearness(region: region, zone: self.Locality?.Zone ?? "")
+    }
 }
 
 /// `/v1/health/service/…` and `/v1/health/connect/…`
@@ -124,6 +135,7 @@ public struct EntryRow: Decodable, Sendable {
 
     public var Mode: String?
     public var Config: [String: JSONValue]?
+    public var AccessLogs: [String: JSONValue]?
     public var Destination: Outside?
     public var TransparentProxy: Transparency?
     public var Listeners: [Listener]?

@@ -6,10 +6,14 @@ import Units
 
 extension ConfigEntry {
     public static let revocationWarning: String =
-        "if the protocol is tcp, this change also closes the open connections of allowed callers"
+        "if the protocol is tcp, this change also closes the open connections of allowed callers, "
+        + "and a denied caller can still read what the service sends before the caller's first bytes"
 
     /// A sentence for each field whose change closes such connections. Nil stands for an entry that does not exist.
-    public static func interruptions(from old: ConfigEntry?, to new: ConfigEntry?) -> [String] {
+    /// - Parameter defaults: the `proxy-defaults`, if they are known.
+    public static func interruptions(
+        from old: ConfigEntry?, to new: ConfigEntry?, defaults: ConfigEntry? = nil
+    ) -> [String] {
         guard var blank = new ?? old else { return [] }
         blank.content = HCLValue(.object([]))
         let (old, new): (ConfigEntry, ConfigEntry) = (old ?? blank, new ?? blank)
@@ -28,8 +32,29 @@ extension ConfigEntry {
             .serviceRouter, .serviceSplitter, .tcpRoute, .terminatingGateway:
             break
         }
+        if let defaults, old.readsRequests(defaults) == new.readsRequests(defaults) {
+            fields.removeAll { $0 == "Protocol" }
+        }
         if new.extensionsCloseConnections(after: old) { fields.append("EnvoyExtensions") }
         return Set(fields).sorted().map { "this change of \($0) can close open connections, after Envoy's drain time" }
+    }
+
+    /// A warning if a gateway gives up one port and takes another. The old listener can't wait for the new one: it would keep
+    /// rules that no entry has any more.
+    public static func movedPorts(from old: ConfigEntry?, to new: ConfigEntry?) -> [String] {
+        guard let old, let new, new.kind == .apiGateway || new.kind == .ingressGateway else { return [] }
+        let ports: [Set<Int>] = [old, new].map { (entry: ConfigEntry) -> Set<Int> in
+            Set(entry.fields.list("Listeners").compactMap { $0.integer("Port") })
+        }
+        guard let closed = ports[0].subtracting(ports[1]).min(), let opened = ports[1].subtracting(ports[0]).min()
+        else { return [] }
+        return ["port \(closed) closes even if port \(opened) is in use: run serai connect status at each gateway"]
+    }
+
+    /// Of `service-defaults`.
+    private func readsRequests(_ defaults: ConfigEntry) -> Bool {
+        let inherited: String = EntryFields(defaults.fields.proxyConfig).text("protocol")
+        return ServiceProtocol(text: self.fields.has("Protocol") ? self.fields.text("Protocol") : inherited).isHTTP
     }
 }
 
@@ -112,8 +137,6 @@ extension MeshSettings {
         let fields: [String: Bool] = [
             "TLS.Incoming": self.incomingTLS.isStricter(than: old.incomingTLS),
             "HTTP.Incoming.RequestNormalization": self.normalization != old.normalization,
-            "HTTP.SanitizeXForwardedClientCert":
-                self.sanitizesForwardedClientCertificate && !old.sanitizesForwardedClientCertificate,
         ]
         return fields.filter(\.value).map(\.key)
     }

@@ -22,7 +22,8 @@ extension ConfigEntry {
         if [.serviceDefaults, .serviceRouter, .serviceSplitter, .serviceResolver].contains(self.kind) {
             unused.note(self.name == Intention.anyone, "the Name \"*\"", "an entry of this kind is for one service")
         }
-        return unused.found
+        for path in self.unknownFields { unused.note(true, quote(path), "Serai does not know this field") }
+        return unused.found + self.unusedRules.prefix(32)
     }
 }
 

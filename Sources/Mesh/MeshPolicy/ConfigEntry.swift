@@ -47,6 +47,8 @@ public struct ConfigEntry: Sendable, Equatable {
     var content: HCLValue
     /// Turns `content` into what the user has written. Nil if that is the same. Only the API's answers depend on it.
     var patch: HCLValue?
+    /// The paths of empty fields of the input that the kind does not have. They are not stored.
+    private(set) var unknownFields: [String] = []
     public var createIndex: UInt64 = 0
     public var modifyIndex: UInt64 = 0
 
@@ -65,9 +67,11 @@ public struct ConfigEntry: Sendable, Equatable {
         else { throw .malformed("Payload does not contain a kind/Kind key at the top level") }
         guard let kind = Kind(rawValue: text) else { throw .unknownKind(text) }
         var reader = EntryReader()
+        reader.skipsBlanks = true
         let fields = try reader.object(written, kind.shape, at: "")
         try reader.refuseUnknown()
         self.init(kind, written: fields)
+        self.unknownFields = reader.skipped
         // Servers and agents of earlier versions can't read a deeper one.
         let deepest = HCLDocument.Limits().depth
         if self.content.depth > deepest {

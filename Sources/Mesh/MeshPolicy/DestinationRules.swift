@@ -85,6 +85,7 @@ public struct DestinationRules: Sendable, Equatable {
             case .allow: allowed.append(.all([test, .not(.any(denied))]))
             case .deny: denied.append(test)
             }
+            if let refusal = permission.withoutToken(self.normalization) { denied.append(refusal) }
         }
         if isReadable, self.fallback == .allow { allowed.append(.not(.any(denied))) }
         return .all([.not(Self.hidden), .any(allowed)])
@@ -95,6 +96,11 @@ public struct DestinationRules: Sendable, Equatable {
 }
 
 extension Permission {
+    /// The requests that match, but lack the token. As in Consul, no later permission admits them. Nil if it needs no token.
+    func withoutToken(_ normalization: RequestNormalization) -> RequestTest? {
+        self.token.map { .all([self.http.inAnyReading(normalization) ?? .all([]), .not($0.test)]) }
+    }
+
     /// Nil if it can't be evaluated.
     func test(_ normalization: RequestNormalization) -> RequestTest? {
         switch self.action {

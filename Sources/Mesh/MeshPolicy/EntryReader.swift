@@ -8,6 +8,10 @@ struct EntryReader {
     /// The paths of the first fields that the kind does not have, and the number of all.
     private(set) var unknown: [String] = []
     private var unknownCount = 0
+    /// True accepts unknown fields with an empty value. Go's clients send all fields of their version.
+    var skipsBlanks: Bool = false
+    /// The paths of the first such fields.
+    private(set) var skipped: [String] = []
 
     func refuseUnknown() throws(ConfigEntryError) {
         if self.unknown.isEmpty { return }
@@ -32,6 +36,10 @@ struct EntryReader {
             } else if let name = Self.scopeNames.first(where: { $0.asciiLowercased == field.name.asciiLowercased }) {
                 scopes[name] = try Self.scope(field, at: path)
             } else if !path.isEmpty || !Self.ignoredNames.contains(field.name.asciiLowercased) {
+                if self.skipsBlanks, field.value.isBlank {
+                    if self.skipped.count < Self.mostShown { self.skipped.append(path + field.name) }
+                    continue
+                }
                 self.unknownCount += 1
                 if self.unknownCount <= Self.mostShown { self.unknown.append(path + field.name) }
             }

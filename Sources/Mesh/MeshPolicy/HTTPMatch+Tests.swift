@@ -43,7 +43,7 @@ extension Permission {
 // MARK: - Paths
 
 extension PathMatch {
-    fileprivate var asWritten: RequestTest? {
+    var asWritten: RequestTest? {
         switch self {
         case .any: .all([])
         case .exact(let text): .path(.exact(text))
@@ -58,7 +58,7 @@ extension PathMatch {
     }
 
     /// Nil when the expression would be too large. Validation rejects such rules, but an entry may be older than this check.
-    fileprivate var spelled: Expression? {
+    var spelled: Expression? {
         switch self {
         case .any: Expression(".*")
         case .exact(let text): Expression { Self.spelled(text) + EquivalentSpellings.path.end($0) }
@@ -95,8 +95,8 @@ extension HeaderMatch {
     fileprivate func asWritten(_ normalization: RequestNormalization) -> RequestTest? {
         // An inverted match ("unless it is x") is a denial of x.
         guard self.isInverted else { return self.written }
-        let isMissing = self.fitsNothing ? [RequestTest.not(.hasHeader(self.knownName))] : []
-        return self.anyReading(normalization).map { .not(.any([$0] + isMissing)) }
+        let isThere: [RequestTest] = self.value == .present ? [] : [.hasHeader(self.knownName)]
+        return self.anyReading(normalization).map { .all(isThere + [.not($0)]) }
     }
 
     fileprivate func inAnyReading(_ normalization: RequestNormalization) -> RequestTest? {
@@ -106,7 +106,7 @@ extension HeaderMatch {
     /// Envoy uses the HTTP/2 name for `Host`.
     private var knownName: String { self.name == "host" ? ":authority" : self.name }
 
-    /// True when an empty value matches. With `Invert`, a missing header counts as empty.
+    /// True when an empty value matches. For a `deny` with `Invert`, a missing header counts as empty.
     private var fitsNothing: Bool {
         switch self.value {
         case .present: false
@@ -115,7 +115,7 @@ extension HeaderMatch {
         }
     }
 
-    private var written: RequestTest? {
+    var written: RequestTest? {
         let test: TextTest
         switch self.value {
         case .present: return .hasHeader(self.knownName)

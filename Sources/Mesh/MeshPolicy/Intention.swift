@@ -92,7 +92,7 @@ public struct IntentionSource: Sendable, Equatable {
 public struct Permission: Sendable, Equatable {
     public var action: Intention.Action
     public var http: HTTPMatch
-    /// The token that a request must carry. Only for `allow`.
+    /// The token that a request must carry. Only for `allow`. A matching request without it is denied.
     public var token: TokenRequirement?
 
     public init(action: Intention.Action, http: HTTPMatch, token: TokenRequirement? = nil) {
@@ -142,9 +142,8 @@ public struct HeaderMatch: Sendable, Equatable {
     public var value: Value
     /// Has no effect on `present` and `regex`.
     public var ignoresCase: Bool
-    /// True inverts the match. A missing header then counts as empty, so that "unless `x-role` is `admin`" also applies
-    /// to clients that send no role. In Envoy, this is `invert_match` with `treat_missing_header_as_empty`. For
-    /// `present`, only `invert_match` is used.
+    /// True inverts the match. As in Consul, an `allow` that tests a value still needs the header. For a `deny`, a missing
+    /// header counts as empty, so "deny unless `x-role` is `admin`" also applies to clients that send no role.
     public var isInverted: Bool
 
     public init(name: String, value: Value, ignoresCase: Bool = false, isInverted: Bool = false) {

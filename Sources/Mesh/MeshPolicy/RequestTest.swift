@@ -63,7 +63,7 @@ public enum TextTest: Sendable, Equatable {
 public struct Expression: Sendable, Equatable {
     /// In RE2 syntax, as Envoy expects it.
     public let text: String
-    fileprivate let pattern: Pattern
+    let pattern: Pattern
 
     /// Nil for an invalid expression, and for an empty one, which Envoy rejects.
     init?(_ text: String) {

@@ -52,12 +52,18 @@ public struct PassiveHealthCheck: Sendable, Equatable {
     /// In percent of the instances.
     public var maxEjectionPercent: Int?
     public var baseEjectionTime: Nanoseconds?
+    /// The number of consecutive responses with 502, 503 or 504.
+    public var maxGatewayFailures: Int?
+    /// In percent.
+    public var enforcingGatewayFailures: Int?
 
     public init() {}
 
     init(_ fields: EntryFields) {
         self.interval = fields.duration("Interval")
-        self.maxFailures = fields.integer("MaxFailures")
+        self.maxFailures = fields.integerOrZero("Consecutive5xx") ?? fields.integer("MaxFailures")
+        self.maxGatewayFailures = fields.integerOrZero("ConsecutiveGatewayFailure")
+        self.enforcingGatewayFailures = fields.integerOrZero("EnforcingConsecutiveGatewayFailure")
         self.enforcingConsecutive5xx = fields.integerOrZero("EnforcingConsecutive5xx")
         self.maxEjectionPercent = fields.integerOrZero("MaxEjectionPercent")
         self.baseEjectionTime = fields.duration("BaseEjectionTime")

@@ -54,6 +54,7 @@ extension DestinationRules {
         for (place, permission) in permissions.enumerated() {
             guard let test = permission.test(self.normalization) else { return .unreadablePermission(place) }
             if test.fits(request) { return .permission(place) }
+            if permission.withoutToken(self.normalization)?.fits(request) == true { return .permission(place) }
         }
         return .noPermission
     }

@@ -27,6 +27,8 @@ public struct UpstreamRouting: Sendable, Equatable {
         public var weight = 1
         public var requestHeaders = HeaderEdits([])
         public var responseHeaders = HeaderEdits([])
+        /// Replaces that of the route. Empty if it has none.
+        var prefixRewrite: String = ""
     }
 
     mutating func renameCluster(at position: Int, to name: String) {

@@ -112,6 +112,8 @@ extension Translation {
                 }
                 // Go always writes this flag, and in Consul only `true` overrides proxy-defaults.
                 if known.name == "DialedDirectly", field.value.isEmpty { return nil }
+                // Consul stores a missing number as 0.
+                if ["NumRetries", "Weight"].contains(known.name), field.value.isEmpty { return nil }
                 var value: JSONValue = field.value
                 if known.name == "InlineBytes", let text = value.text { value = .string(Base64.encode(text.utf8)) }
                 switch known.shape {

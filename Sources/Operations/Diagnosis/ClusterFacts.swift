@@ -106,7 +106,7 @@ extension Report {
         ]
         self.init(seen.exclusion.map { [$0] } ?? causes + others.flatMap { $0 })
         self.unseen = picture.unseen
-        self.notes = picture.notes + picture.meshNotes
+        self.notes = picture.notes + picture.meshNotes + picture.ruleNotes
         self.servers = picture.servers.isEmpty ? seen.outcomes.count : picture.servers.count
         self.agents = picture.agents.count
         self.leader = picture.leader?.name ?? ""

@@ -66,6 +66,9 @@ struct ConnectExplain: AsyncParsableCommand {
                 try await agent.addObstacles(to: &explained, from: peer, to: destination)
             } else {
                 try await agent.addGatewayDoubts(to: &explained, branch, from: caller, to: destination)
+                if let last = explained.Targets.indices.last, explained.Targets[last].Remote != true {
+                    caller.notes += try await agent.zoneNotes(from: source, to: branch.targets[last])
+                }
             }
             if branch.request?.path != request?.path { explained.Path = branch.request?.path }
             branches.append(explained)

@@ -43,6 +43,21 @@ def test_a_split_to_a_subset_without_instances(mesh, reader, blind):
     doctor.is_well(asked, reader)
 
 
+def test_a_route_behind_a_wider_one(mesh, reader, blind):
+    asked, router = mesh.cluster.agent(2), {"Kind": "service-router", "Name": "cart"}
+    mesh.use_http()
+    mesh.service("cart", envoy=False)
+    mesh.healthy("cart")
+    unless = {"PathRegex": "/v[12]/a", "Header": [{"Name": "x-role", "Exact": "guest", "Invert": True}]}
+    routes = [{"Match": {"HTTP": match}} for match in ({"PathPrefix": "/v"}, unless)]
+    mesh.write({**router, "Routes": routes})
+    finding = doctor.finds(asked, "rule-unused", "cart", token=reader, only=True, Summary="takes all its requests")
+    assert "/v[12]/a" in advice.follow(mesh.cluster, asked, finding, token=reader)
+    assert "cart" not in str(doctor.is_well(asked, blind))
+    mesh.write({**router, "Routes": routes[::-1]})
+    assert "Routes[0] no longer takes requests without" in str(doctor.is_well(asked, reader))
+
+
 def test_an_upstream_that_only_one_sidecar_of_a_service_has(mesh, reader):
     agent = mesh.cluster.agent()
     for number, upstreams in enumerate([[], [{"DestinationName": "typo", "LocalBindPort": 9191}]]):

@@ -102,7 +102,7 @@ def test_only_trusted_proxies_speak_for_a_client(edge):
 def test_plain_requests_are_redirected_without_a_loop(edge):
     edge.configure(trusted_proxies=TRUSTED, https_redirect_port=443)
     edge.gives(f"308 https://{HOST}/cart?item=1", STRANGER, FORWARDED, "/cart?item=1")
-    assert edge.visit(BALANCER, {"Host": f"{HOST}:8080"}) == f"308 https://{HOST}:443/"
+    assert edge.visit(BALANCER, {"Host": f"{HOST}:8080"}) == f"308 https://{HOST}/"
     edge.gives("https 192.0.2.2 True", BALANCER, FORWARDED)
     edge.gives(f"https {STRANGER} False", headers={"Host": f"{HOST.upper()}.:443"}, secure=True)
     assert edge.visit(headers={"Host": "other.test"}) == "404"

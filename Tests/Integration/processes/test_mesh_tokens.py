@@ -33,7 +33,6 @@ class Guarded:
     def __init__(self, mesh, node):
         permissions = [
             {"Action": "allow", "HTTP": {"PathPrefix": "/admin"}, "JWT": ADMINS},
-            {"Action": "deny", "HTTP": {"PathPrefix": "/admin"}},
             {"Action": "allow", "HTTP": {"PathPrefix": "/"}},
         ]
         sources = [{"Name": "web", "Permissions": permissions}]
@@ -56,6 +55,8 @@ def test_a_sidecar_checks_tokens_with_the_current_keys_of_the_provider(cluster, 
     assert api.ask(guest, "/admin").status == 403
     assert api.ask(provider.token("shop", perms=ROLES), "/admin").status == 200
     assert api.ask(provider.token("shop", exp=1)).status == 401
+    assert api.ask(provider.token("shop", iss=None)).status == 401
+    assert api.ask(guest, "/ADMIN;x").status == 403
     assert api.ask(provider.token("bank")).status == 403
     assert not any("Authorization" in asked.headers for asked in api.instance.workload.requests)
     provider.rotate_keys()

@@ -47,6 +47,7 @@ def test_calls_go_to_the_zone_then_the_region_then_anywhere_then_the_failover_ta
     here, there = caller(mesh, "eu-a"), caller(mesh, "us-a")
     comes_to(here, "eu-a")
     comes_to(there, "us-a")
+    assert str(zone.node.serai("connect", "explain", "web", "api")).count("go to 1 of 3 instances of api") == 2
     for failing, wanted in [(zone, "eu-b"), (region, "us-a"), (far, "spare")]:
         set_health(failing, False)
         comes_to(here, wanted)

@@ -114,7 +114,8 @@ struct DecisionTests {
         for isInverted in [false, true] {
             let match = HeaderMatch(name: "x-ROLE", value: value, isInverted: isInverted)
             let rules = self.guarded(Permission(action: .allow, http: HTTPMatch(headers: [match])))
-            #expect(rules.decide(from: "web", request: request) == (fits != isInverted ? .allow : .deny))
+            let isTested = !given.isEmpty || value == .present
+            #expect(rules.decide(from: "web", request: request) == (isTested && fits != isInverted ? .allow : .deny))
         }
     }
 

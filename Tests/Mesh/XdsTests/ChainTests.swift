@@ -123,8 +123,8 @@ struct ChainTests {
         let debug = routes[1].match
         #expect(debug.headers.map(\.name) == ["x-debug", "x-old", "x-any"])
         #expect(debug.headers.map(\.invertMatch) == [false, true, true])
-        // A request without the header fails the test, too.
-        #expect(debug.headers.map(\.treatMissingHeaderAsEmpty) == [false, true, false])
+        // As in Consul, an inverted test of a value needs the header.
+        #expect(debug.headers.map(\.treatMissingHeaderAsEmpty) == [false, false, false])
         #expect(debug.queryParameters.map(\.name) == ["trace", "q"])
         #expect(routes[2].route.retryPolicy.numRetries.value == 2)
     }

@@ -138,6 +138,8 @@ public nonisolated struct EnvoyRetryPolicy: Sendable {
 
   public var retriableHeaders: [EnvoyHeaderMatcher] = []
 
+  public var retriableRequestHeaders: [EnvoyHeaderMatcher] = []
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated struct RetryPriority: Sendable {
@@ -276,6 +278,15 @@ public nonisolated struct EnvoyRouteMatch: Sendable {
 
   public var queryParameters: [EnvoyQueryParameterMatcher] = []
 
+  public var runtimeFraction: EnvoyRuntimeFractionalPercent {
+    get {_runtimeFraction ?? EnvoyRuntimeFractionalPercent()}
+    set {_runtimeFraction = newValue}
+  }
+  /// Returns true if `runtimeFraction` has been explicitly set.
+  public var hasRuntimeFraction: Bool {self._runtimeFraction != nil}
+  /// Clears the value of `runtimeFraction`. Subsequent reads from it will return its default value.
+  public mutating func clearRuntimeFraction() {self._runtimeFraction = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_PathSpecifier: Equatable, Sendable {
@@ -288,6 +299,7 @@ public nonisolated struct EnvoyRouteMatch: Sendable {
   public init() {}
 
   fileprivate var _caseSensitive: SwiftProtobuf.Google_Protobuf_BoolValue? = nil
+  fileprivate var _runtimeFraction: EnvoyRuntimeFractionalPercent? = nil
 }
 
 public nonisolated struct EnvoyWeightedCluster: Sendable {
@@ -547,6 +559,8 @@ public nonisolated struct EnvoyRedirectAction: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
+  public var hostRedirect: String = String()
+
   public var responseCode: EnvoyRedirectAction.RedirectResponseCode = .movedPermanently
 
   public var schemeRewriteSpecifier: EnvoyRedirectAction.OneOf_SchemeRewriteSpecifier? = nil
@@ -617,6 +631,18 @@ public nonisolated struct EnvoyRedirectAction: Sendable {
   public init() {}
 }
 
+public nonisolated struct EnvoyDirectResponseAction: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var status: UInt32 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct EnvoyRoute: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -649,6 +675,14 @@ public nonisolated struct EnvoyRoute: Sendable {
     set {action = .redirect(newValue)}
   }
 
+  public var directResponse: EnvoyDirectResponseAction {
+    get {
+      if case .directResponse(let v)? = action {return v}
+      return EnvoyDirectResponseAction()
+    }
+    set {action = .directResponse(newValue)}
+  }
+
   public var requestHeadersToAdd: [EnvoyHeaderValueOption] = []
 
   public var responseHeadersToAdd: [EnvoyHeaderValueOption] = []
@@ -664,6 +698,7 @@ public nonisolated struct EnvoyRoute: Sendable {
   public nonisolated enum OneOf_Action: Equatable, Sendable {
     case route(EnvoyRouteAction)
     case redirect(EnvoyRedirectAction)
+    case directResponse(EnvoyDirectResponseAction)
 
   }
 
@@ -881,7 +916,7 @@ nonisolated extension EnvoyQueryParameterMatcher: SwiftProtobuf.Message, SwiftPr
 
 nonisolated extension EnvoyRetryPolicy: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RetryPolicy"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}retry_on\0\u{3}num_retries\0\u{4}\u{2}retry_priority\0\u{3}retry_host_predicate\0\u{3}host_selection_retry_max_attempts\0\u{3}retriable_status_codes\0\u{3}retry_back_off\0\u{3}retriable_headers\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}retry_on\0\u{3}num_retries\0\u{4}\u{2}retry_priority\0\u{3}retry_host_predicate\0\u{3}host_selection_retry_max_attempts\0\u{3}retriable_status_codes\0\u{3}retry_back_off\0\u{3}retriable_headers\0\u{3}retriable_request_headers\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -897,6 +932,7 @@ nonisolated extension EnvoyRetryPolicy: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 7: try { try decoder.decodeRepeatedUInt32Field(value: &self.retriableStatusCodes) }()
       case 8: try { try decoder.decodeSingularMessageField(value: &self._retryBackOff) }()
       case 9: try { try decoder.decodeRepeatedMessageField(value: &self.retriableHeaders) }()
+      case 10: try { try decoder.decodeRepeatedMessageField(value: &self.retriableRequestHeaders) }()
       default: break
       }
     }
@@ -931,6 +967,9 @@ nonisolated extension EnvoyRetryPolicy: SwiftProtobuf.Message, SwiftProtobuf._Me
     if !self.retriableHeaders.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.retriableHeaders, fieldNumber: 9)
     }
+    if !self.retriableRequestHeaders.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.retriableRequestHeaders, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -943,6 +982,7 @@ nonisolated extension EnvoyRetryPolicy: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.retriableStatusCodes != rhs.retriableStatusCodes {return false}
     if lhs._retryBackOff != rhs._retryBackOff {return false}
     if lhs.retriableHeaders != rhs.retriableHeaders {return false}
+    if lhs.retriableRequestHeaders != rhs.retriableRequestHeaders {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1091,7 +1131,7 @@ nonisolated extension EnvoyRetryPolicy.RetryBackOff: SwiftProtobuf.Message, Swif
 
 nonisolated extension EnvoyRouteMatch: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RouteMatch"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}prefix\0\u{1}path\0\u{4}\u{2}case_sensitive\0\u{2}\u{2}headers\0\u{3}query_parameters\0\u{4}\u{3}safe_regex\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}prefix\0\u{1}path\0\u{4}\u{2}case_sensitive\0\u{2}\u{2}headers\0\u{3}query_parameters\0\u{4}\u{2}runtime_fraction\0\u{3}safe_regex\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1118,6 +1158,7 @@ nonisolated extension EnvoyRouteMatch: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 4: try { try decoder.decodeSingularMessageField(value: &self._caseSensitive) }()
       case 6: try { try decoder.decodeRepeatedMessageField(value: &self.headers) }()
       case 7: try { try decoder.decodeRepeatedMessageField(value: &self.queryParameters) }()
+      case 9: try { try decoder.decodeSingularMessageField(value: &self._runtimeFraction) }()
       case 10: try {
         var v: EnvoyRegexMatcher?
         var hadOneofValue = false
@@ -1161,6 +1202,9 @@ nonisolated extension EnvoyRouteMatch: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.queryParameters.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.queryParameters, fieldNumber: 7)
     }
+    try { if let v = self._runtimeFraction {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
+    } }()
     try { if case .safeRegex(let v)? = self.pathSpecifier {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
     } }()
@@ -1172,6 +1216,7 @@ nonisolated extension EnvoyRouteMatch: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs._caseSensitive != rhs._caseSensitive {return false}
     if lhs.headers != rhs.headers {return false}
     if lhs.queryParameters != rhs.queryParameters {return false}
+    if lhs._runtimeFraction != rhs._runtimeFraction {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1659,7 +1704,7 @@ nonisolated extension EnvoyRouteAction.HashPolicy.QueryParameter: SwiftProtobuf.
 
 nonisolated extension EnvoyRedirectAction: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RedirectAction"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}\u{3}response_code\0\u{3}https_redirect\0\u{4}\u{4}port_redirect\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}host_redirect\0\u{4}\u{2}response_code\0\u{3}https_redirect\0\u{4}\u{4}port_redirect\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1667,6 +1712,7 @@ nonisolated extension EnvoyRedirectAction: SwiftProtobuf.Message, SwiftProtobuf.
       // allocates stack space for every case branch when no optimizations are
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.hostRedirect) }()
       case 3: try { try decoder.decodeSingularEnumField(value: &self.responseCode) }()
       case 4: try {
         var v: Bool?
@@ -1687,6 +1733,9 @@ nonisolated extension EnvoyRedirectAction: SwiftProtobuf.Message, SwiftProtobuf.
     // allocates stack space for every if/case branch local when no optimizations
     // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
     // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.hostRedirect.isEmpty {
+      try visitor.visitSingularStringField(value: self.hostRedirect, fieldNumber: 1)
+    }
     if self.responseCode != .movedPermanently {
       try visitor.visitSingularEnumField(value: self.responseCode, fieldNumber: 3)
     }
@@ -1700,6 +1749,7 @@ nonisolated extension EnvoyRedirectAction: SwiftProtobuf.Message, SwiftProtobuf.
   }
 
   public static func ==(lhs: EnvoyRedirectAction, rhs: EnvoyRedirectAction) -> Bool {
+    if lhs.hostRedirect != rhs.hostRedirect {return false}
     if lhs.responseCode != rhs.responseCode {return false}
     if lhs.schemeRewriteSpecifier != rhs.schemeRewriteSpecifier {return false}
     if lhs.portRedirect != rhs.portRedirect {return false}
@@ -1712,9 +1762,39 @@ nonisolated extension EnvoyRedirectAction.RedirectResponseCode: SwiftProtobuf._P
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0MOVED_PERMANENTLY\0\u{1}FOUND\0\u{1}SEE_OTHER\0\u{1}TEMPORARY_REDIRECT\0\u{1}PERMANENT_REDIRECT\0")
 }
 
+nonisolated extension EnvoyDirectResponseAction: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".DirectResponseAction"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}status\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt32Field(value: &self.status) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.status != 0 {
+      try visitor.visitSingularUInt32Field(value: self.status, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyDirectResponseAction, rhs: EnvoyDirectResponseAction) -> Bool {
+    if lhs.status != rhs.status {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension EnvoyRoute: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Route"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}match\0\u{1}route\0\u{1}redirect\0\u{4}\u{6}request_headers_to_add\0\u{3}response_headers_to_add\0\u{3}response_headers_to_remove\0\u{3}request_headers_to_remove\0\u{3}typed_per_filter_config\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}match\0\u{1}route\0\u{1}redirect\0\u{4}\u{4}direct_response\0\u{4}\u{2}request_headers_to_add\0\u{3}response_headers_to_add\0\u{3}response_headers_to_remove\0\u{3}request_headers_to_remove\0\u{3}typed_per_filter_config\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1749,6 +1829,19 @@ nonisolated extension EnvoyRoute: SwiftProtobuf.Message, SwiftProtobuf._MessageI
           self.action = .redirect(v)
         }
       }()
+      case 7: try {
+        var v: EnvoyDirectResponseAction?
+        var hadOneofValue = false
+        if let current = self.action {
+          hadOneofValue = true
+          if case .directResponse(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.action = .directResponse(v)
+        }
+      }()
       case 9: try { try decoder.decodeRepeatedMessageField(value: &self.requestHeadersToAdd) }()
       case 10: try { try decoder.decodeRepeatedMessageField(value: &self.responseHeadersToAdd) }()
       case 11: try { try decoder.decodeRepeatedStringField(value: &self.responseHeadersToRemove) }()
@@ -1775,6 +1868,10 @@ nonisolated extension EnvoyRoute: SwiftProtobuf.Message, SwiftProtobuf._MessageI
     case .redirect?: try {
       guard case .redirect(let v)? = self.action else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
+    }()
+    case .directResponse?: try {
+      guard case .directResponse(let v)? = self.action else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 7)
     }()
     case nil: break
     }

@@ -15,14 +15,26 @@ public struct Nearness: Sendable, Hashable {
         if self.region.isEmpty { return nil }
     }
 
+    /// For people.
+    public var text: String { self.zone.isEmpty ? self.region : "\(self.region)/\(self.zone)" }
+
     /// Three lists: the instances in this zone, the others in this region, and the rest.
     public func tiers<Instance>(of instances: [Instance], locality: (Instance) -> [UInt8]) -> [[Instance]] {
+        self.tiers(of: instances, at: instances.map { Nearness(locality: locality($0)) })
+    }
+
+    /// - Parameter places: one for each instance.
+    public func tiers<Instance>(of instances: [Instance], at places: [Nearness?]) -> [[Instance]] {
         var tiers: [[Instance]] = [[], [], []]
-        for instance in instances {
-            let other: Nearness? = Nearness(locality: locality(instance))
+        for (instance, other) in zip(instances, places) {
             let isInZone: Bool = other == self && !self.zone.isEmpty
             tiers[isInZone ? 0 : other?.region == self.region ? 1 : 2].append(instance)
         }
         return tiers
     }
+}
+
+extension ConfigEntry {
+    /// True if it turns `PrioritizeByLocality` on.
+    public var prefersNearby: Bool { self.fields.object("PrioritizeByLocality").text("Mode") == "failover" }
 }

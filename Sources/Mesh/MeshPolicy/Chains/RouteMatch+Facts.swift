@@ -26,9 +26,8 @@ extension RouteMatch.Test {
     /// Routes see the lines of a header joined by commas.
     fileprivate func fits(header request: RequestFacts) -> Bool {
         let lines = request.header(self.name)
-        // An inverted test of a value treats a missing header like an empty one.
-        let isTested = !lines.isEmpty || (self.isInverted && self.value != .present)
-        return (isTested && self.fits(lines.joined(separator: ","))) != self.isInverted
+        if lines.isEmpty { return self.isInverted && self.value == .present }
+        return self.fits(lines.joined(separator: ",")) != self.isInverted
     }
 
     /// Tests of parameters are never inverted.

@@ -2,7 +2,7 @@ import Units
 
 /// The requests that a route is for. All parts must match. A match without any part takes every request.
 public struct RouteMatch: Sendable, Equatable {
-    public enum Path: Sendable, Equatable {
+    public enum Path: Sendable, Hashable {
         case exact(String)
         case prefix(String)
         /// In RE2 syntax, for the whole path.
@@ -22,7 +22,7 @@ public struct RouteMatch: Sendable, Equatable {
 
         public var name: String
         public var value: Value
-        /// True takes the requests that fail the test.
+        /// True takes the requests that fail the test. A test of a value still needs the header.
         public var isInverted: Bool
 
         public init(name: String, value: Value, isInverted: Bool = false) {
@@ -59,7 +59,7 @@ public struct RouteAction: Sendable, Equatable {
 
     /// Requests that no instance has processed are always retried. These settings add to that.
     public struct Retries: Sendable, Equatable {
-        /// Nil for the default.
+        /// Nil for the default. Zero turns these settings off.
         public var count: Int?
         public var onConnectFailure = false
         /// Envoy's names of conditions, such as `5xx`.
@@ -107,7 +107,7 @@ extension RouteAction {
         self.prefixRewrite = fields.text("PrefixRewrite")
         self.requestTimeout = fields.requestTimeout("RequestTimeout")
         self.idleTimeout = fields.requestTimeout("IdleTimeout")
-        self.retries.count = fields.integer("NumRetries")
+        self.retries.count = fields.integerOrZero("NumRetries")
         self.retries.onConnectFailure = fields.flag("RetryOnConnectFailure")
         self.retries.conditions = fields.texts("RetryOn")
         self.retries.statusCodes = fields.integers("RetryOnStatusCodes")

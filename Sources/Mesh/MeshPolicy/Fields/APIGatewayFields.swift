@@ -5,7 +5,7 @@ import Units
 extension ConfigEntry.Kind {
     private static let certificates = EntryField.list(
         "Certificates",
-        EntryField.text("Kind").checked(.oneOf(["inline-certificate", "file-system-certificate"]), .required),
+        EntryField.text("Kind").checked(.oneOf(["inline-certificate", "file-system-certificate"])),
         EntryField.text("Name").checked(.required),
         EntryField.text("SectionName").checked(.text { _ in "must be empty: certificates have no sections" }))
 
@@ -19,6 +19,7 @@ extension ConfigEntry.Kind {
             EntryField.object("Override", jwt),
             EntryField.object("Default", jwt)
         ).always,
+        EntryField.object("Defaults", limits, passiveHealthCheck),
         EntryField.anything("Status"),
     ].flatMap { $0 }
 
@@ -27,7 +28,7 @@ extension ConfigEntry.Kind {
         EntryField.list("Headers", EntryField.textMap("Add"), EntryField.textMap("Set"), EntryField.texts("Remove")),
         EntryField.object("URLRewrite", EntryField.text("Path")),
         EntryField.object(
-            "RetryFilter", EntryField.integers("NumRetries"), EntryField.texts("RetryOn"),
+            "RetryFilter", EntryField.integers("NumRetries").keptZero, EntryField.texts("RetryOn"),
             EntryField.integerList("RetryOnStatusCodes"), EntryField.flags("RetryOnConnectFailure")),
         EntryField.object("TimeoutFilter", EntryField.signedDurations("RequestTimeout", "IdleTimeout")), jwt)
 
@@ -53,7 +54,8 @@ extension ConfigEntry.Kind {
             responseFilters,
             EntryField.list(
                 "Services", EntryField.text("Name").always.checked(.required),
-                EntryField.integers("Weight").checked(.range(0...10_000)), filters, responseFilters)),
+                EntryField.integers("Weight").keptZero.checked(.range(0...1_000_000)), filters, responseFilters,
+                EntryField.object("Limits", limits, passiveHealthCheck))),
         EntryField.anything("Status"),
     ].flatMap { $0 }
 
@@ -130,7 +132,7 @@ extension EntryChecks {
     mutating func httpRoute(_ fields: EntryFields) {
         for (place, host) in fields.texts("Hostnames").enumerated() {
             self.demand(
-                host != "*" && Self.isPlainHost(host), "Hostnames[\(place)]",
+                IngressGateway.name(ofHost: host) != "*" && Self.isHost(host), "Hostnames[\(place)]",
                 "\(quote(host)) must be a valid DNS hostname, or begin with '*.'")
         }
         for (place, rule) in fields.list("Rules").enumerated() { self.rule(rule, at: "Rules[\(place)].") }
@@ -143,7 +145,7 @@ extension EntryChecks {
         for (place, service) in services.enumerated() {
             let path = "\(path)Services[\(place)]."
             self.filters(of: service, at: path)
-            for name in ["RetryFilter", "TimeoutFilter", "JWT"] + (services.count > 1 ? ["URLRewrite"] : []) {
+            for name in ["RetryFilter", "TimeoutFilter", "JWT"] {
                 self.check(
                     .notOffered("set it for the whole rule"), name, of: service.object("Filters"), at: path + "Filters."
                 )
@@ -224,13 +226,12 @@ extension UnusedSettings {
     }
 
     mutating func httpRoute(_ fields: EntryFields) {
+        for (place, host) in fields.texts("Hostnames").enumerated() {
+            self.note(host.contains(":"), "the port in Hostnames[\(place)]", "choose a listener with SectionName")
+        }
         for (place, rule) in fields.list("Rules").enumerated() {
             let (path, services) = ("Rules[\(place)].", rule.list("Services"))
-            for (place, service) in services.enumerated() where services.contains(where: { $0.has("Weight") }) {
-                self.note(
-                    !service.has("Weight"), "\(path)Services[\(place)].Weight",
-                    "0 counts as 1. Remove the service if it should get no requests")
-            }
+            self.retries(rule.object("Filters").object("RetryFilter"), at: path + "Filters.RetryFilter.")
             if services.count == 1, services[0].object("Filters").has("URLRewrite") {
                 self.note(
                     ["URLRewrite"], of: rule.object("Filters"), at: path + "Filters.", "that of the service counts")

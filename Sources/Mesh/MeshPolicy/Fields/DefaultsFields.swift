@@ -78,7 +78,9 @@ extension ConfigEntry.Kind {
         "PassiveHealthCheck", EntryField.durations("Interval"),
         EntryField.integers("MaxFailures").checked(.notNegative),
         EntryField.integers("EnforcingConsecutive5xx", "MaxEjectionPercent").keptZero.checked(.percentage),
-        EntryField.durations("BaseEjectionTime").keptZero)
+        EntryField.durations("BaseEjectionTime").keptZero,
+        EntryField.integers("Consecutive5xx", "ConsecutiveGatewayFailure").keptZero.checked(.notNegative),
+        EntryField.integers("EnforcingConsecutiveGatewayFailure").keptZero.checked(.percentage))
 
     private static let rateLimits = EntryField.object(
         "RateLimits",
@@ -93,7 +95,7 @@ extension ConfigEntry.Kind {
 
 extension FieldRule {
     /// A text in which Envoy replaces commands.
-    fileprivate static let format = FieldRule.text { FormatString.problem(in: $0) }
+    fileprivate static let format = FieldRule.text { FormatString.problem(in: $0, readsEnvironment: true) }
 
     fileprivate static let jsonObject = FieldRule.text { text in
         let json = try? HCLDocument.parse(Array(text.utf8), syntax: .json, file: "JSONFormat")
@@ -200,7 +202,6 @@ extension UnusedSettings {
 
     private mutating func shared(_ fields: EntryFields) {
         self.extensions(fields)
-        self.note(["Checks"], of: fields.object("Expose"), at: "Expose.", "agents check services directly")
     }
 
     private mutating func meshGateway(_ fields: EntryFields, at path: String) {

@@ -23,7 +23,8 @@ extension ConfigEntry.Kind {
 
     private static let routeDestination = EntryField.object(
         "Destination", EntryField.text("Service", "ServiceSubset", "PrefixRewrite"),
-        EntryField.signedDurations("RequestTimeout", "IdleTimeout").shownAsText, EntryField.integers("NumRetries"),
+        EntryField.signedDurations("RequestTimeout", "IdleTimeout").shownAsText,
+        EntryField.integers("NumRetries").keptZero,
         EntryField.flags("RetryOnConnectFailure"), EntryField.texts("RetryOn"),
         EntryField.integerList("RetryOnStatusCodes"), headerChanges("RequestHeaders"), headerChanges("ResponseHeaders")
     ).keptEmpty
@@ -227,6 +228,12 @@ extension UnusedSettings {
                 match.has("CaseInsensitive") && !match.has("PathExact") && !match.has("PathPrefix"),
                 "Routes[\(place)].Match.HTTP.CaseInsensitive",
                 "it is for PathExact and PathPrefix. Begin an expression with (?i) instead")
+            self.retries(route.object("Destination"), at: "Routes[\(place)].Destination.")
         }
+    }
+
+    mutating func retries(_ fields: EntryFields, at path: String) {
+        guard fields.integerOrZero("NumRetries") == 0 else { return }
+        self.note(["RetryOn", "RetryOnStatusCodes"], of: fields, at: path, "NumRetries is 0")
     }
 }

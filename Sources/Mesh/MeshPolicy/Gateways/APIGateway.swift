@@ -40,12 +40,38 @@ public struct APIGateway: Sendable, Equatable {
         public var rule: HTTPRoute.Rule
         /// The token that requests must carry. Nil if none is needed.
         public var token: TokenRequirement?
+        var origin: Origin
     }
 
     public var name: String
     public var ports: [Port]
     /// A sentence for each port that stays closed although it has routes, and for each route that does not work.
     public var problems: [String]
+    var defaults: Definition
+    /// By the name of the service in lower case.
+    var limits: [String: Definition] = [:]
+
+    /// Adds the gateway's `Defaults`, and the `Limits` that a route has for the service.
+    public func limit(_ settings: inout UpstreamSettings, toward service: String) {
+        for case let block? in [self.defaults, self.limits[service.asciiLowercased]] {
+            settings.limits.apply(EntryFields(block.value))
+            settings.apply(EntryFields(block.value))
+        }
+    }
+
+    /// Envoy has one cluster for a service, so the first `Limits` count.
+    fileprivate mutating func collectLimits() {
+        var disputed: Set<String> = []
+        for case .requests(let hosts) in self.ports.map(\.usage) {
+            for leg in hosts.flatMap(\.routes).flatMap(\.rule.legs) {
+                guard let own = leg.limits else { continue }
+                let name: String = leg.service.asciiLowercased
+                if self.limits[name] == nil { self.limits[name] = own }
+                if self.limits[name] != own { disputed.insert(name) }
+            }
+        }
+        self.problems += disputed.sorted().map { "rules have different Limits for \(quote($0)): only the first count" }
+    }
 
     /// The services that the gateway leads to, each once.
     public var services: [String] {
@@ -79,6 +105,11 @@ public struct CertificateReference: Sendable, Hashable {
 extension Registry {
     /// Nil when the entry does not exist. Routes and certificates that do not exist are left out.
     public func apiGateway(_ name: String) -> APIGateway? {
+        var order = RuleOrder()
+        return self.apiGateway(name, &order)
+    }
+
+    func apiGateway(_ name: String, _ order: inout RuleOrder) -> APIGateway? {
         guard let entry = self.configEntry(.apiGateway, name).value else { return nil }
         let listeners = entry.gatewayListeners
         let requests = self.configEntries(.httpRoute, mentioning: name).value.map { HTTPRoute($0) }
@@ -88,7 +119,8 @@ extension Registry {
         var problems: [String] = []
         let ports = numbers.compactMap { number -> APIGateway.Port? in
             let sharing = listeners.filter { $0.port == number }
-            guard let first = sharing.first, let usage = sharing.usage(of: entry.name, requests, connections, &problems)
+            guard let first = sharing.first,
+                let usage = sharing.usage(of: entry.name, requests, connections, &order, &problems)
             else {
                 return nil
             }
@@ -109,7 +141,11 @@ extension Registry {
             return APIGateway.Port(
                 number: number, usage: usage, certificates: certificates, servedCertificates: served, tls: first.tls)
         }
-        return APIGateway(name: entry.name, ports: ports, problems: problems)
+        var gateway = APIGateway(
+            name: entry.name, ports: ports, problems: problems,
+            defaults: Definition(entry.fields.object("Defaults").value))
+        gateway.collectLimits()
+        return gateway
     }
 
     private func certificate(_ reference: (kind: String, name: String)) -> CertificateReference? {
@@ -163,7 +199,9 @@ public struct GatewayListener {
         self.tls.minimum = TLSParameters.Version(rawValue: tls.text("MinVersion"))
         self.tls.maximum = TLSParameters.Version(rawValue: tls.text("MaxVersion"))
         self.tls.cipherSuites = tls.texts("CipherSuites").compactMap { CipherSuite(rawValue: $0) }
-        self.certificates = tls.list("Certificates").map { ($0.text("Kind"), $0.text("Name")) }
+        self.certificates = tls.list("Certificates").map {
+            ($0.has("Kind") ? $0.text("Kind") : ConfigEntry.Kind.inlineCertificate.rawValue, $0.text("Name"))
+        }
         self.servedCertificate = ServedCertificate(fields)
         self.override = TokenRequirement(fields.object("Override"))
         self.default = TokenRequirement(fields.object("Default"))
@@ -188,12 +226,13 @@ extension [GatewayListener] {
 
     /// Nil if no route is bound.
     fileprivate func usage(
-        of gateway: String, _ requests: [HTTPRoute], _ connections: [TCPRoute], _ problems: inout [String]
+        of gateway: String, _ requests: [HTTPRoute], _ connections: [TCPRoute], _ order: inout RuleOrder,
+        _ problems: inout [String]
     ) -> APIGateway.Usage? {
         if self.first?.isHTTP == false {
             return connections.bound(to: self, of: gateway).first?.service.map { .connections($0) }
         }
-        let hosts: [APIGateway.Host] = self.hosts(of: gateway, requests, &problems)
+        let hosts: [APIGateway.Host] = self.hosts(of: gateway, requests, &order, &problems)
         return hosts.isEmpty ? nil : .requests(hosts)
     }
 }

@@ -5,7 +5,9 @@ extension [GatewayListener] {
     private static var maxInheritedRoutes: Int { 10_000 }
 
     /// The hosts of listeners that share a port, by name.
-    func hosts(of gateway: String, _ routes: [HTTPRoute], _ problems: inout [String]) -> [APIGateway.Host] {
+    func hosts(of gateway: String, _ routes: [HTTPRoute], _ order: inout RuleOrder, _ problems: inout [String])
+        -> [APIGateway.Host]
+    {
         var all: [String: [APIGateway.Route]] = [:]
         var byListener: [String: [String: [APIGateway.Route]]] = [:]
         let listeners: [String: GatewayListener] = Dictionary(self.map { ($0.host, $0) }) { first, _ in first }
@@ -22,14 +24,15 @@ extension [GatewayListener] {
                         + "bind its routes to that one")
             }
             all.merge(own, uniquingKeysWith: +)
-            byListener[listener.host] = own.mapValues(\.mostExactFirst)
+            for (host, routes) in own.sorted(by: { $0.key < $1.key }) { own[host] = order.sorted(routes) }
+            byListener[listener.host] = own
         }
         // Without a host of its own, a listener's requests would go to a wider one.
         for listener in self where listener.demandsToken && listener.host != "*" && all[listener.host] == nil {
             if wildcards(including: listener.host).contains(where: { all[$0] != nil }) { all[listener.host] = [] }
         }
         var hosts: [APIGateway.Host] = all.sorted { $0.key < $1.key }
-            .map { APIGateway.Host(name: $0.key, routes: $0.value.mostExactFirst) }
+            .map { APIGateway.Host(name: $0.key, routes: order.sorted($0.value)) }
         var room: Int = Self.maxInheritedRoutes
         for (place, host) in hosts.enumerated() where !host.routes.contains(where: \.match.takesAll) {
             let wider: [String] = wildcards(including: host.name)
@@ -62,25 +65,26 @@ extension GatewayListener {
     fileprivate func routesByHost(of gateway: String, _ routes: [HTTPRoute]) -> [String: [APIGateway.Route]] {
         var hosts: [String: [APIGateway.Route]] = [:]
         for route in routes where route.parents.includes(self, of: gateway) {
-            for host in route.hosts(at: self) {
-                hosts[host, default: []] += route.rules.flatMap { rule in
-                    let token: TokenRequirement? = self.override ?? rule.token ?? self.default
-                    return rule.matches.map { APIGateway.Route(match: $0, rule: rule, token: token) }
-                }
-            }
+            for host in route.hosts(at: self) { hosts[host, default: []] += route.matches(at: self) }
         }
         return hosts
     }
 }
 
-extension [APIGateway.Route] {
-    /// Exact paths come first, then the longest prefixes, then expressions. Among equal paths, the match with more tests wins,
-    /// and then the one that was written first.
-    fileprivate var mostExactFirst: [APIGateway.Route] {
-        self.enumerated().sorted { left, right in
-            let (first, second): ([Int], [Int]) = (left.element.match.exactness, right.element.match.exactness)
-            return first == second ? left.offset < right.offset : second.lexicographicallyPrecedes(first)
-        }.map(\.element)
+extension HTTPRoute {
+    /// In the written order.
+    func matches(at listener: GatewayListener?) -> [APIGateway.Route] {
+        var all: [APIGateway.Route] = []
+        for (place, rule) in self.rules.enumerated() {
+            let token: TokenRequirement? = listener?.override ?? rule.token ?? listener?.default
+            for (inner, match) in rule.matches.enumerated() {
+                let origin = APIGateway.Origin(
+                    route: self.name, rule: place, match: rule.matches.count > 1 ? inner : nil,
+                    demandsToken: token != nil)
+                all.append(APIGateway.Route(match: match, rule: rule, token: token, origin: origin))
+            }
+        }
+        return all
     }
 }
 
@@ -88,16 +92,5 @@ extension RouteMatch {
     fileprivate var takesAll: Bool {
         (self.path ?? .prefix("/")) == .prefix("/") && self.methods.isEmpty && self.headers.isEmpty
             && self.parameters.isEmpty
-    }
-
-    fileprivate var exactness: [Int] {
-        let path: [Int] =
-            switch self.path {
-            case .exact(let text): [3, text.utf8.count]
-            case .prefix(let text): [2, text.utf8.count]
-            case .regex(let text): [1, text.utf8.count]
-            case nil: [2, 0]
-            }
-        return path + [self.methods.isEmpty ? 0 : 1, self.headers.count, self.parameters.count]
     }
 }

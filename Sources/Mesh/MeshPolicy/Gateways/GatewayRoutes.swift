@@ -20,6 +20,9 @@ public struct HTTPRoute: Sendable, Equatable {
         public var weight: Int
         public var requestHeaders: [HeaderChanges]
         public var responseHeaders: [HeaderChanges]
+        /// Replaces that of the rule. Empty if it has none.
+        public var prefixRewrite: String
+        var limits: Definition?
     }
 
     public var name: String
@@ -31,7 +34,7 @@ public struct HTTPRoute: Sendable, Equatable {
     init(_ entry: ConfigEntry) {
         self.name = entry.name
         self.parents = entry.fields.list("Parents").map { RouteParent($0) }
-        self.hosts = entry.fields.texts("Hostnames").map(\.asciiLowercased)
+        self.hosts = entry.fields.texts("Hostnames").map { IngressGateway.name(ofHost: $0).asciiLowercased }
         self.rules = entry.fields.list("Rules").map { Rule($0) }
     }
 
@@ -113,14 +116,13 @@ extension HTTPRoute.Rule {
         var action = RouteAction()
         action.prefixRewrite = filters.object("URLRewrite").text("Path")
         let (retries, limits) = (filters.object("RetryFilter"), filters.object("TimeoutFilter"))
-        action.retries.count = retries.integer("NumRetries")
+        action.retries.count = retries.integerOrZero("NumRetries")
         action.retries.conditions = retries.texts("RetryOn")
         action.retries.statusCodes = retries.integers("RetryOnStatusCodes")
         action.retries.onConnectFailure = retries.flag("RetryOnConnectFailure")
         action.requestTimeout = limits.requestTimeout("RequestTimeout")
         action.idleTimeout = limits.requestTimeout("IdleTimeout")
         let services = fields.wantsTokens ? [] : fields.list("Services")
-        // A service's own path counts only where there is no other service.
         if services.count == 1, let path = services.first?.object("Filters").object("URLRewrite").text("Path"),
             !path.isEmpty
         {
@@ -130,13 +132,29 @@ extension HTTPRoute.Rule {
             matches: matches.isEmpty ? [RouteMatch()] : matches, action: action,
             requestHeaders: filters.list("Headers").map { HeaderChanges($0) },
             responseHeaders: fields.object("ResponseFilters").list("Headers").map { HeaderChanges($0) },
-            legs: services.map { service in
-                HTTPRoute.Leg(
-                    // As in Consul, zero means 1.
-                    service: service.text("Name"), weight: min(max(1, service.integer("Weight") ?? 1), 10_000),
-                    requestHeaders: service.object("Filters").list("Headers").map { HeaderChanges($0) },
-                    responseHeaders: service.object("ResponseFilters").list("Headers").map { HeaderChanges($0) })
-            }, token: TokenRequirement(filters))
+            legs: zip(services, services.weights).filter { $0.1 > 0 }.map { HTTPRoute.Leg($0.0, weight: $0.1) },
+            token: TokenRequirement(filters))
+    }
+}
+
+extension HTTPRoute.Leg {
+    fileprivate init(_ fields: EntryFields, weight: Int) {
+        self.init(
+            service: fields.text("Name"), weight: weight,
+            requestHeaders: fields.object("Filters").list("Headers").map { HeaderChanges($0) },
+            responseHeaders: fields.object("ResponseFilters").list("Headers").map { HeaderChanges($0) },
+            prefixRewrite: fields.object("Filters").object("URLRewrite").text("Path"),
+            limits: fields.has("Limits") ? Definition(fields.object("Limits").value) : nil)
+    }
+}
+
+extension [EntryFields] {
+    /// The weights of a rule's services, from 0 to 10,000. Go's clients send 0 for all if none is set.
+    var weights: [Int] {
+        let written: [Int] = self.map { Swift.min(Swift.max(0, $0.integerOrZero("Weight") ?? 1), 1_000_000) }
+        guard let largest = written.max(), largest > 0 else { return written.map { _ in 1 } }
+        if largest <= 10_000 { return written }
+        return written.map { (weight: Int) -> Int in (weight * 10_000 + largest - 1) / largest }
     }
 }
 

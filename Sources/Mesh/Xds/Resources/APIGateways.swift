@@ -46,14 +46,13 @@ extension ProxySnapshot {
         route.validateClusters = Google_Protobuf_BoolValue(true)
         route.ignorePortInHostMatching = true
         var clusters: Set<String> = []
-        let redirects: [EnvoyRoute] = self.redirectsToHTTPS
         let crossing: Set<String> = self.clustersWithFailover
         route.virtualHosts = try hosts.map { settings in
             var host = EnvoyVirtualHost()
             host.name = settings.name
             host.domains = [settings.name]
             host.requestBodyBufferLimit = Google_Protobuf_UInt64Value(ProxyDefaults.body)
-            host.routes = redirects
+            host.routes = self.redirectsToHTTPS(host.domains)
             for written in settings.routes + settings.inherited {
                 let route = self.route(written)
                 clusters.formUnion(route.legs.map(\.cluster))
@@ -95,7 +94,8 @@ extension ProxySnapshot {
                         requestHeaders: HeaderEdits(rule.requestHeaders + leg.requestHeaders)
                             .followed(by: part.requestHeaders),
                         responseHeaders: part.responseHeaders
-                            .followed(by: HeaderEdits(leg.responseHeaders + rule.responseHeaders))))
+                            .followed(by: HeaderEdits(leg.responseHeaders + rule.responseHeaders)),
+                        prefixRewrite: leg.prefixRewrite))
             }
         }
         var route = UpstreamRouting.Route(legs: legs.isEmpty ? [UpstreamRouting.Leg(cluster: MeshName.nowhere)] : legs)

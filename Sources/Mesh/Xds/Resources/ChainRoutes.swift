@@ -42,9 +42,32 @@ extension EnvoyRouteConfiguration {
 extension UpstreamRouting.Route {
     /// - Parameter crossing: the clusters with failover targets.
     func messages(_ crossing: Set<String>) throws -> [EnvoyRoute] {
-        try self.match.confined(to: self.prefixRewrite).rewrites(to: self.prefixRewrite).flatMap {
+        if self.legs.contains(where: { !["", self.prefixRewrite].contains($0.prefixRewrite) }) {
+            return try self.messagesByLeg(crossing)
+        }
+        return try self.match.confined(to: self.prefixRewrite).rewrites(to: self.prefixRewrite).flatMap {
             try self.messages($0, crossing)
         }
+    }
+
+    /// Weighted clusters share one rewrite, so each leg gets its own routes. Envoy draws one number for a request and compares
+    /// it with the fraction of each route. So the fractions are running totals: 30%, then 100%.
+    private func messagesByLeg(_ crossing: Set<String>) throws -> [EnvoyRoute] {
+        let whole: Int = max(1, self.legs.reduce(0) { $0 + $1.weight })
+        var total: Int = 0
+        var all: [EnvoyRoute] = []
+        for leg in self.legs {
+            var single: UpstreamRouting.Route = self
+            single.legs = [leg]
+            if !leg.prefixRewrite.isEmpty { single.prefixRewrite = leg.prefixRewrite }
+            total += leg.weight
+            for var message in try single.messages(crossing) {
+                message.match.runtimeFraction.defaultValue.numerator = UInt32(clamping: total * 1_000_000 / whole)
+                message.match.runtimeFraction.defaultValue.denominator = .million
+                all.append(message)
+            }
+        }
+        return all
     }
 
     /// One route for WebSockets and one for all other requests.
@@ -118,8 +141,6 @@ extension EnvoyHeaderMatcher {
         self.invertMatch = test.isInverted
         if let matcher = EnvoyStringMatcher(test.value) {
             self.stringMatch = matcher
-            // A request without the header fails the test, so an inverted test must take it. By default, it would not.
-            self.treatMissingHeaderAsEmpty = test.isInverted
         } else {
             self.presentMatch = true
         }

@@ -53,7 +53,7 @@ extension ProxySnapshot {
         if !`protocol`.isHTTP, !self.exposedPaths.contains(where: { self.cluster(of: $0).name == name }) {
             cluster.refuseWhileDead()
         }
-        try cluster.speak(`protocol`)
+        try cluster.speak(`protocol`, maxIdle: ProxyDefaults.localIdleTime)
         return cluster
     }
 
@@ -124,13 +124,16 @@ extension EnvoyCluster {
         }
     }
 
-    /// - Parameter maxAge: an older connection gets no new requests.
-    mutating func speak(_ protocol: ServiceProtocol, maxAge: Nanoseconds? = nil) throws {
+    /// - Parameters:
+    ///   - maxAge: an older connection gets no new requests.
+    ///   - maxIdle: only for HTTP/1. HTTP/2 announces the end of a connection.
+    mutating func speak(_ protocol: ServiceProtocol, maxAge: Nanoseconds? = nil, maxIdle: Nanoseconds? = nil) throws {
         var options = EnvoyUpstreamHttpProtocolOptions()
         switch `protocol` {
         case .tcp: return
         case .http:
-            if maxAge == nil { return }
+            if maxAge == nil, maxIdle == nil { return }
+            if let maxIdle { options.commonHTTPProtocolOptions.idleTimeout = Google_Protobuf_Duration(maxIdle) }
             options.explicitHTTPConfig.httpProtocolOptions = EnvoyHttp1ProtocolOptions()
         case .http2, .grpc: options.explicitHTTPConfig.http2ProtocolOptions = EnvoyHttp2ProtocolOptions()
         }
@@ -162,6 +165,11 @@ extension EnvoyOutlierDetection {
             self.baseEjectionTime = Google_Protobuf_Duration(max(time, .milliseconds(1)))
         }
         if let count = check.maxFailures { self.consecutive5Xx = .init(clamping: count) }
+        if let count = check.maxGatewayFailures { self.consecutiveGatewayFailure = .init(clamping: count) }
+        // With Envoy's default of 0, the count would have no effect.
+        if let percent = check.enforcingGatewayFailures ?? check.maxGatewayFailures.map({ _ in 100 }) {
+            self.enforcingConsecutiveGatewayFailure = .init(clamping: min(percent, 100))
+        }
         if let percent = check.maxEjectionPercent { self.maxEjectionPercent = .init(clamping: min(percent, 100)) }
         if let percent = check.enforcingConsecutive5xx {
             self.enforcingConsecutive5Xx = .init(clamping: min(percent, 100))

@@ -60,7 +60,7 @@ extension ProxySnapshot {
     }
 
     /// The first routes of each host. They test the client's scheme, so a load balancer that terminates TLS causes no loop.
-    var redirectsToHTTPS: [EnvoyRoute] {
+    func redirectsToHTTPS(_ domains: [String]) -> [EnvoyRoute] {
         guard let port = self.edgeSettings.httpsRedirectPort else { return [] }
         var isPlain = EnvoyHeaderMatcher()
         isPlain.name = "x-forwarded-proto"
@@ -79,12 +79,22 @@ extension ProxySnapshot {
         hasPort.name = ":authority"
         hasPort.stringMatch = .regex(".*:[0-9]+")
         withPort.match.headers.append(hasPort)
-        return [withPort, route]
+        // Envoy drops a port only if it is 80, or if the route names the host.
+        let named: [EnvoyRoute] = domains.filter { !$0.contains("*") }.map { domain in
+            var isHost: EnvoyHeaderMatcher = hasPort
+            isHost.stringMatch.prefix = domain + ":"
+            isHost.stringMatch.ignoreCase = true
+            var own: EnvoyRoute = route
+            own.match.headers.append(isHost)
+            own.redirect.hostRedirect = domain
+            return own
+        }
+        return named + [withPort, route]
     }
 }
 
 extension EnvoyCidrRange {
-    fileprivate init(_ range: AddressRange) {
+    init(_ range: AddressRange) {
         self.init()
         self.addressPrefix = range.start
         self.prefixLen = Google_Protobuf_UInt32Value(clamping: range.prefix)

@@ -44,7 +44,6 @@ extension ProxySnapshot {
         route.validateClusters = Google_Protobuf_BoolValue(true)
         // `Host: shop.example.com:8443` means the same host.
         route.ignorePortInHostMatching = true
-        let redirects: [EnvoyRoute] = self.redirectsToHTTPS
         var taken: Set<String> = []
         var clusters: [String] = []
         // A service that is named keeps its own settings, even if `*` stands before it.
@@ -67,7 +66,7 @@ extension ProxySnapshot {
                 var host = EnvoyVirtualHost()
                 host.name = upstream.service
                 host.domains = domains
-                host.routes = try redirects + upstream.routes()
+                host.routes = try self.redirectsToHTTPS(domains) + upstream.routes()
                 host.requestBodyBufferLimit = Google_Protobuf_UInt64Value(ProxyDefaults.body)
                 host.change(service.requestHeaders, service.responseHeaders)
                 route.virtualHosts.append(host)

@@ -15,6 +15,10 @@ enum ProxyDefaults {
     /// How long a pooled connection through a mesh gateway gets new requests. The caller can't see that the instance or the second
     /// gateway behind it has become unhealthy.
     static let relayedAge: Nanoseconds = .seconds(10)
+    /// A request fails if it crosses the server's closing of an idle HTTP/1 connection, so the proxy closes first. Gunicorn waits
+    /// 2 s, and Node, Apache and Uvicorn wait 5 s. A new connection to another machine costs more than a local one.
+    static let localIdleTime: Nanoseconds = .seconds(1)
+    static let externalIdleTime: Nanoseconds = .seconds(4)
     /// The limits for an upstream: connections, requests that wait for a connection, and active requests.
     static let limit = 1024
     /// Envoy retries only three requests at a time by default, and lets the others fail.
@@ -90,6 +94,22 @@ extension EnvoyCircuitBreakers {
 }
 
 extension EnvoyRetryPolicy {
+    /// Repeats a request once if the service closes its connection without a response. Nobody knows whether the service has
+    /// processed it, so the method must be safe (RFC 9110 §9.2.1).
+    static var safeRequests: EnvoyRetryPolicy {
+        var policy: EnvoyRetryPolicy = .init()
+        policy.retryOn = "reset"
+        policy.numRetries = Google_Protobuf_UInt32Value(1)
+        policy.retriableRequestHeaders = ["GET", "HEAD", "OPTIONS"].map { (method: String) in
+            var matcher: EnvoyHeaderMatcher = .init()
+            matcher.name = ":method"
+            matcher.stringMatch = .exact(method)
+            return matcher
+        }
+        policy.retryBackOff.baseInterval = Google_Protobuf_Duration(.milliseconds(1))
+        return policy
+    }
+
     /// Retries requests at another instance if no instance has processed them.
     static func another() throws -> EnvoyRetryPolicy {
         var policy = EnvoyRetryPolicy()
@@ -107,8 +127,9 @@ extension EnvoyRetryPolicy {
     }
 
     mutating func add(_ retries: RouteAction.Retries) {
-        // As in Consul, zero means the default.
-        if let count = retries.count, count > 0 { self.numRetries = .init(clamping: count) }
+        // The default retries stay: no instance has seen those requests, and deployments rely on them.
+        if retries.count == 0 { return }
+        if let count = retries.count { self.numRetries = .init(clamping: count) }
         // `connect-failure` is always on.
         let conditions = retries.conditions + (retries.statusCodes.isEmpty ? [] : ["retriable-status-codes"])
         if conditions.isEmpty { return }

@@ -23,6 +23,8 @@ public struct CatalogFacts: Sendable, Equatable, Codable {
     /// Servers and client agents, but no nodes that were registered by hand.
     public var nodes: [Node] = []
     public var deadRoutes: [DeadRoute] = []
+    /// Nil from releases up to 0.5.0.
+    public var rules: [RuleRemark]?
     /// See `Registry.permissiveServices`. Nil from releases up to 0.4.0.
     public var permissive: [String]?
     /// The seconds until the mesh's CA can sign no more, unless an operator acts. Nil without a CA.
@@ -50,6 +52,7 @@ public struct CatalogFacts: Sendable, Equatable, Codable {
             }
         }
         self.permissive = registry.permissiveServices
+        self.rules = registry.ruleRemarks
         self.deadRoutes = DeadRoute.all(in: registry, datacenter: datacenter)
     }
 }

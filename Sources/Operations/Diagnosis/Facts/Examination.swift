@@ -33,6 +33,7 @@ public struct Examination: Sendable, Equatable, Codable {
     public func seen(by caller: Caller) -> Examination {
         var seen: Examination = self
         seen.troubles = self.troubles.mapValues { $0.seen(by: caller) }
+        seen.catalog?.hideRules(from: caller)
         seen.catalog?.deadRoutes.removeAll { !$0.isVisible(to: caller) }
         seen.catalog?.permissive?.removeAll { $0 != "*" && !caller.permits(.read(.service, $0)) }
         return seen

@@ -5,7 +5,8 @@ extension ClusterFacts {
     private static let day: Int64 = 86_400
 
     var meshFindings: [Finding] {
-        [self.expiringAuthority, self.authorityBehind, self.failingVault, self.deadRoutes].compactMap { $0 }
+        [self.expiringAuthority, self.authorityBehind, self.failingVault, self.deadRoutes, self.unusedRules].compactMap
+        { $0 }
     }
 
     var meshNotes: [String] {

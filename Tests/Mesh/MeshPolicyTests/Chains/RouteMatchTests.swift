@@ -76,10 +76,10 @@ private func match(_ change: (inout RouteMatch) -> Void) -> RouteMatch {
         var inverted = test
         inverted.isInverted = true
         #expect(match { $0.headers = [inverted] }.fits(request("/", "GET", [("x-version", header)])) != isTaken)
-        #expect(match { $0.headers = [inverted] }.fits(request("/")))
+        #expect(match { $0.headers = [inverted] }.fits(request("/")) == (value == .present))
     }
 
-    @Test func aMissingHeaderFitsAnInvertedTestOnlyIfAnEmptyOneDoes() {
+    @Test func aMissingHeaderFitsNoInvertedExpression() {
         let test = RouteMatch.Test(name: "x", value: .regex(".*"), isInverted: true)
         #expect(!match { $0.headers = [test] }.fits(request("/")))
     }

@@ -209,6 +209,8 @@ extension SettingsTable {
         obeyed Listeners.Hostname "a.example"
         obeyed Listeners.Port 7
         \#(Self.token("Listeners.Default."))
+        \#(Self.limits("Defaults"))
+        \#(Self.health("Defaults"))
         describes Status {"Conditions":[]}
         entry {"Kind":"api-gateway","Name":"front","Listeners":[{"Name":"h","Port":80,"Protocol":"http","Override":{\#(Self.claim)}}]}
         \#(Self.token("Listeners.Override."))
@@ -271,7 +273,10 @@ extension SettingsTable {
         refused Rules.Services.Filters.JWT {"Providers":[{"Name":"p"}]}
         \#(Self.rule(#""Services":[{"Name":"api","Weight":1},{"Name":"shop","Weight":1}]"#))
         obeyed Rules.Services.Weight 7
-        warned Rules.Services.Weight 0
+        obeyed Rules.Services.Weight 0
+        obeyed Rules.Services.Filters.URLRewrite.Path "/b"
+        \#(Self.limits("Rules.Services.Limits"))
+        \#(Self.health("Rules.Services.Limits"))
         \#(Self.rule(#""Services":[{"Name":"api"}],"Matches":[{"Path":{"Match":"exact","Value":"/a"},"Headers":[\#(Self.test)],"Query":[\#(Self.test)]}]"#))
         \#(Self.match("Path"))
         \#(Self.match("Headers"))

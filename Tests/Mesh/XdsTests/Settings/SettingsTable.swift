@@ -25,6 +25,9 @@ enum SettingsTable {
         obeyed \#(path).PassiveHealthCheck.MaxEjectionPercent 0
         obeyed \#(path).PassiveHealthCheck.BaseEjectionTime "7s"
         obeyed \#(path).PassiveHealthCheck.BaseEjectionTime 0
+        obeyed \#(path).PassiveHealthCheck.Consecutive5xx 7
+        obeyed \#(path).PassiveHealthCheck.ConsecutiveGatewayFailure 7
+        obeyed \#(path).PassiveHealthCheck.EnforcingConsecutiveGatewayFailure 7
         """#
     }
 
@@ -98,7 +101,8 @@ enum SettingsTable {
 
     static let exposure = #"""
         obeyed MeshGateway.Mode "local"
-        warned Expose.Checks true
+        # test_mesh_exposed_checks.py
+        elsewhere Expose.Checks true
         obeyed Expose.Paths.Path "/i"
         obeyed Expose.Paths.LocalPathPort 7
         obeyed Expose.Paths.ListenerPort 7

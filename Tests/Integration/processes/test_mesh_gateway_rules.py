@@ -1,0 +1,139 @@
+# takes: 30 s
+# needs: envoy
+"""Which rule of an API gateway gets a request, and what a write says of rules that get none."""
+
+import itertools
+import json
+from collections import Counter
+
+import doctor
+import pytest
+from harness import eventually, free_port, request
+
+SHOP = [{"Name": "shop"}]
+JWT = {"Providers": [{"Name": "missing"}]}
+
+
+def path(kind, value):
+    return {"Path": {"Match": kind, "Value": value}}
+
+
+def header(kind, **value):
+    return {"Headers": [{"Match": kind, "Name": "x-role", **value}]}
+
+
+def route(name, *rules, host=None):
+    parts = {"Parents": [{"Name": "front"}], "Hostnames": [f"{host or name}.test"], "Rules": rules}
+    return {"Kind": "http-route", "Name": name, **parts}
+
+
+def report_on(mesh):
+    return str(eventually(lambda: doctor.ask(mesh.cluster.agent(1)), lambda report: not report["Unseen"]))
+
+
+#: Matches, each with a request that it must get: a path, and perhaps a role.
+ORDERS = [
+    [({}, "/v1"), (path("regex", "/v[0-9]+/admin/.*"), "/v1/admin/a")],
+    [(path("prefix", "/api"), "/api/a"), (path("regex", r"^/api/\d+$"), "/api/1"), (path("regex", ".*"), "/")],
+    [(path("prefix", "/v1"), "/v1/a.png"), (path("regex", r".*\.png"), "/a.png"), (path("prefix", "/"), "/")],
+    [(path("regex", "/[a-z0-9/]+"), "/b"), (path("regex", "/a/[0-9]"), "/a/1"), (path("exact", "/a/2"), "/a/2")],
+    [(path("prefix", "/a"), "/a"), (path("prefix", "/b"), "/b"), (path("regex", "/(a|b)/x"), "/a/x")],
+    [(path("prefix", "/"), "/"), (header("present"), "/ guest"), (header("exact", Value="admin"), "/ admin")],
+]
+
+
+@pytest.fixture
+def visit(mesh):
+    node, port = mesh.cluster.agent(1), free_port()
+    mesh.use_http()
+    shop = mesh.service("shop", respond=lambda asked: asked.headers["x-rule"] or asked.path)
+    mesh.allow("front", "shop")
+    mesh.write({"Kind": "api-gateway", "Name": "front", "Listeners": [{"Port": port, "Protocol": "http"}]})
+    mesh.gateway("api", "front", node)
+    shop.envoy.wait()
+
+    def visit(host, target, role=None):
+        headers = {"Host": f"{host}.test"} | ({"x-role": role} if role else {})
+        return request(f"http://{node.host}:{port}{target}", headers=headers)
+
+    return visit
+
+
+@pytest.fixture
+def warnings(mesh, folder):
+    def write(entry):
+        (folder / "entry.json").write_text(json.dumps(entry))
+        return mesh.cluster.agent(1).serai("config", "write", folder / "entry.json").stderr
+
+    mesh.use_http()
+    return write
+
+
+def test_each_rule_gets_its_request_however_the_rules_are_written(mesh, visit):
+    expected = []
+    for number, order in enumerate(order for matches in ORDERS for order in itertools.permutations(matches)):
+        rules = [
+            {"Matches": [match], "Filters": {"Headers": [{"Set": {"x-rule": f"for {sent}"}}]}, "Services": SHOP}
+            for match, sent in order
+        ]
+        mesh.write(route(f"a{number}", rules[0]), route(f"b{number}", *rules[1:], host=f"a{number}"))
+        expected += [(f"a{number}", sent) for _, sent in order]
+    eventually(
+        lambda: [(host, sent) for host, sent in expected if visit(host, *sent.split()).text != f"for {sent}"],
+        lambda wrong: not wrong,
+    )
+    report = report_on(mesh)
+    assert "rule-unused" not in report and "http-route b0: Rules[0] now comes before Rules[0]" in report
+
+
+def test_doctor_names_a_prefix_that_takes_some_requests_of_a_rule_with_a_token(mesh, visit):
+    guarded = {"Matches": [path("regex", "/v[0-9]+/admin/.*")], "Filters": {"JWT": JWT}, "Services": SHOP}
+    other = {"Matches": [path("prefix", "/v1/")], "Services": SHOP}
+    mesh.write(route("a", guarded, other))
+    eventually(lambda: visit("a", "/v1/admin/a").ok)
+    assert "demands a JWT" in report_on(mesh)
+    guarded["Matches"].append(path("regex", "/v1/admin/.*"))
+    mesh.write(route("a", guarded, other))
+    eventually(lambda: visit("a", "/v1/admin/a").status == 403)
+    eventually(lambda: "demands a JWT" not in report_on(mesh))
+
+
+def test_each_service_of_a_rule_has_its_weight_and_its_rewrite(mesh, visit):
+    weights = {"/off": 0, "/a": 20_000, "/b": 20_000, "/c": 60_000}
+    services = [{**SHOP[0], "Weight": weights[to], "Filters": {"URLRewrite": {"Path": to}}} for to in weights]
+    mesh.write(route("a", {"Services": services}), route("b", {"Services": services[:1]}))
+    eventually(lambda: visit("b", "/x").text == "/off/x")
+    seen = Counter(visit("a", "/x").text for _ in range(300))
+    assert set(seen) == {"/a/x", "/b/x", "/c/x"} and 130 < seen["/c/x"] < 230
+
+
+def test_a_write_names_only_the_rules_that_get_no_request(warnings):
+    def router(*matches):
+        return {"Kind": "service-router", "Name": "shop", "Routes": [{"Match": {"HTTP": one}} for one in matches]}
+
+    def intentions(*matches):
+        permissions = [{"Action": action, "HTTP": one} for action, one in zip(("deny", "allow"), matches, strict=True)]
+        return {"Kind": "service-intentions", "Name": "shop", "Sources": [{"Name": "web", "Permissions": permissions}]}
+
+    for wide, narrow in [
+        ({"PathPrefix": "/a"}, {"PathExact": "/a/b"}),
+        ({"PathPrefix": "/a"}, {"PathRegex": "/a/[0-9]+"}),
+        ({"PathRegex": "/[a-z].*"}, {"PathPrefix": "/a"}),
+        ({"Methods": ["GET", "PUT"]}, {"Methods": ["PUT"]}),
+        ({"Header": [{"Name": "X", "Prefix": "a"}]}, {"Header": [{"Name": "x", "Regex": "ab+"}]}),
+    ]:
+        for entry in (router, intentions):
+            assert "[0] takes all its requests" in warnings(entry(wide, narrow))
+            assert "no effect" not in warnings(entry(narrow, wide))
+    assert "no path matches" in warnings(router({"PathRegex": "admin/.*"}))
+    assert "the same requests" in warnings(route("a", {"Services": SHOP}, {"Matches": [path("regex", "/.*")]}))
+    intricate = [{"Matches": [path("regex", text)]} for text in ("/(.*a.{30}|.*)", "/.*")]
+    assert "too intricate" in warnings(route("a", *intricate))
+
+
+def test_a_write_warns_of_empty_unknown_fields_and_of_retries_that_are_off(warnings):
+    assert '"TLS" has no effect' in warnings({"Kind": "api-gateway", "Name": "front", "TLS": {"Enabled": False}})
+    retries = {"RetryFilter": {"NumRetries": 0, "RetryOn": ["5xx"]}}
+    assert "NumRetries is 0" in warnings(route("a", {"Filters": retries, "Services": SHOP}))
+    assert not warnings({"Kind": "service-defaults", "Name": "shop", "Protocol": "http"})
+    assert "Protocol" in warnings({"Kind": "service-defaults", "Name": "shop", "Protocol": "tcp"})
