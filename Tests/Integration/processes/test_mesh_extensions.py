@@ -1,4 +1,4 @@
-# takes: 60 s
+# takes: 90 s
 # needs: envoy, grpcio 1.86.1
 """Envoy extensions take effect. A broken one opens no access, and holds up no deny."""
 
@@ -124,9 +124,36 @@ def test_a_removed_extension_refuses_no_call_on_a_pooled_connection(mesh):
     api = start(mesh, authz("HttpService", {"URI": f"localhost:{mesh.workload(lambda _: '').port}"}))
     api.reaches("api")
     mesh.write(defaults())
-    eventually(lambda: api.envoy.stat("cluster_manager.cluster_removed"))
+    eventually(lambda: api.envoy.stat("cluster_manager.cluster_removed"), seconds=60)
     api.envoy.wait()
     assert [api.call("api").status for _ in range(3)] == [200] * 3
+
+
+@pytest.mark.parametrize("protocol", ["http", "http2"])
+def test_overrides_set_slow_start_and_close_idle_connections(mesh, protocol):
+    patches = [
+        override("cluster", "/round_robin_lb_config/slow_start_config/slow_start_window", "7s"),
+        override("cluster", "/common_http_protocol_options", {"idle_timeout": "200ms"}),
+    ]
+    for one in patches:
+        one["Arguments"]["Patches"][0]["ResourceFilter"]["TrafficDirection"] = "outbound"
+    api = start(mesh, *patches, protocol=protocol)
+    eventually(lambda: api.call("api") is not None and api.envoy.stat("http.public_listener.downstream_rq_total"))
+    eventually(lambda: api.envoy.stat("consul.upstream_cx_idle_timeout"))
+    assert '"slow_start_window": "7s"' in api.envoy.config()
+
+
+def test_an_upstream_decides_and_collects_logs(mesh, grpc_server):
+    _, address, received = grpc_server
+    target = {"Service": {"Name": "judge"}}
+    config = {"GrpcService": {"Target": target}, "Body": "from %DYNAMIC_METADATA(consul:service)%"}
+    logs = {"Name": "builtin/otel-access-logging", "Arguments": {"ProxyType": "connect-proxy", "Config": config}}
+    mesh.write({**defaults(protocol="grpc"), "Name": "judge"}, defaults(authz("GrpcService", target), logs))
+    mesh.allow("api", "*")
+    mesh.service("judge", Port=int(address.split(":")[1]))
+    api = mesh.service("api", upstreams=["api", "judge"])
+    eventually(lambda: api.call("api").ok and any(b"from api" in one for one in received))
+    assert any(b"/svc/api" in one for one in received)
 
 
 def test_an_api_gateway_runs_its_extensions(mesh):

@@ -63,26 +63,66 @@ extension EnvoyExtension {
             assert(envoy_on_request or envoy_on_response, "the script has neither envoy_on_request nor envoy_on_response")
             """
         guard self.isRequired else { return loading }
-        return """
-            \(loading)
-            local function guarded(inner, refuse)
-              return inner and function(handle)
-                local ok, problem = pcall(inner, handle)
-                if not ok then
-                  handle:logErr(tostring(problem))
-                  refuse(handle, "a required script has failed")
-                end
-              end
-            end
-            envoy_on_request = guarded(envoy_on_request, function(handle, text)
-              handle:respond({[":status"] = "500"}, text)
-            end)
-            envoy_on_response = guarded(envoy_on_response, function(handle, text)
-              handle:headers():replace(":status", "500")
-              handle:body(true):setBytes(text)
-            end)
-            """
+        return "local function load_script() \(loading)\nend\n\(Self.wrapper)"
     }
+
+    private static let wrapper: String = """
+        local pcall, tostring, type, iterate, getmetatable = pcall, tostring, type, pairs, getmetatable
+        local running, yield, handlers = coroutine.running, coroutine.yield, setmetatable({}, {__mode = "k"})
+        -- Envoy would end the script, and pass the request on.
+        coroutine.yield = function(...)
+          if handlers[running()] then error("a handler must not yield", 2) end
+          return yield(...)
+        end
+        -- Envoy locks headers until a loop over them has ended, which it never does after an error.
+        local function each(map)
+          if type(map) ~= "userdata" then return iterate(map) end
+          local all, place = {}, 0
+          for name, value in iterate(map) do all[#all + 1] = {name, value} end
+          return function()
+            place = place + 1
+            if all[place] then return all[place][1], all[place][2] end
+          end
+        end
+        pairs = each
+        -- Envoy forwards a message while a script waits for chunks or trailers, but not while it waits for the body.
+        local trailers
+        local function buffer(methods)
+          trailers = methods.trailers
+          methods.trailers = function(handle)
+            handle:body()
+            return trailers(handle)
+          end
+          methods.bodyChunks = function(handle)
+            local done = false
+            return function()
+              if done then return nil end
+              done = true
+              return handle:body()
+            end
+          end
+        end
+        local function guarded(inner, refuse)
+          return inner and function(handle)
+            if not trailers then buffer(getmetatable(handle)) end
+            handlers[running()] = true
+            local ok, problem = pcall(inner, handle)
+            if not ok then
+              pcall(function() handle:logErr(tostring(problem)) end)
+              refuse(handle, "a required script has failed")
+            end
+          end
+        end
+        load_script()
+        envoy_on_request = guarded(envoy_on_request, function(handle, text)
+          handle:respond({[":status"] = "500"}, text)
+        end)
+        envoy_on_response = guarded(envoy_on_response, function(handle, text)
+          for name in each(handle:headers()) do handle:headers():remove(name) end
+          handle:headers():replace(":status", "500")
+          handle:body(true):setBytes(text)
+        end)
+        """
 }
 
 private struct Conversion {

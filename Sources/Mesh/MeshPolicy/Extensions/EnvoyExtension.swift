@@ -35,7 +35,7 @@ public struct EnvoyExtension: Sendable, Equatable {
     /// Unique among those of a proxy. It stays when only the script or the settings change.
     public private(set) var id: String = ""
     /// The error, beginning with its path within the extension. Only a later version can have stored such an entry.
-    public private(set) var problem: String?
+    public internal(set) var problem: String?
     public private(set) var proxyType: String = Self.sidecar
     public private(set) var isInbound: Bool = true
     public private(set) var target: Target?
@@ -43,7 +43,7 @@ public struct EnvoyExtension: Sendable, Equatable {
     public private(set) var location: Location = .last
     /// The filter that `location` refers to.
     public private(set) var neighbor: String = ""
-    public private(set) var patches: [PropertyPatch] = []
+    public internal(set) var patches: [PropertyPatch] = []
     /// In their normal form.
     private(set) var arguments: [String: JSONValue] = [:]
 
@@ -89,7 +89,12 @@ public struct EnvoyExtension: Sendable, Equatable {
         } catch {
             throw .invalid("Arguments: \(error.text)")
         }
-        if let path = reader.unknown.first { throw .invalid("\(path): \(self.name) has no such argument") }
+        if let path = reader.unknown.first {
+            let isTimeout: Bool = path.asciiLowercased.hasSuffix(".timeout")
+            let calls: Bool = self.kind == .authorization || self.kind == .accessLog
+            let advice: String = isTimeout && calls ? ". Use Target.Timeout" : ""
+            throw .invalid("\(path): \(self.name) has no such argument\(advice)")
+        }
         let arguments: EntryFields = .init(HCLValue(.object(written.normalized(shape))))
         checks.rules(of: shape, in: arguments, at: "Arguments.")
         if let problem = checks.problem { throw .invalid(problem) }
@@ -170,9 +175,6 @@ extension UnusedSettings {
             let path: String = "EnvoyExtensions[\(place)]."
             self.note(
                 ["ConsulVersion", "EnvoyVersion"], of: written, at: path, "the extension applies to all versions")
-            self.note(
-                one.isRequired && one.arguments["Script"]?.text?.contains("bodyChunks") == true, path + "Required",
-                "Envoy can't stop a call when its script fails after bodyChunks()")
             let isBefore: Bool = [.beforeFirstMatch, .beforeLastMatch].contains(one.location)
             let isEarly: Bool =
                 one.location == .first || one.neighbor.hasSuffix(".jwt_authn")

@@ -35,10 +35,31 @@ public struct PropertyPatch: Sendable, Equatable {
     }
 
     /// - Parameter message: one that Serai has encoded.
-    public func applied(to message: [UInt8]) -> [UInt8] { self.applied(to: message[...], self.numbers[...]) }
+    public func applied(to message: [UInt8]) -> [UInt8] {
+        // Envoy ignores a cluster's `common_http_protocol_options` (29) beside `typed_extension_protocol_options` (36). Serai's only
+        // entry of that map has the same block.
+        guard self.resource == .cluster, self.numbers.first == 29, Self.split(message[...], at: 36).inner != nil else {
+            return self.applied(to: message[...], self.numbers[...])
+        }
+        var moved: PropertyPatch = self
+        moved.numbers.replaceSubrange(0..<1, with: [36, 2, 2, 1])
+        if self.numbers.count == 1, let block = Self.split(self.field[...], at: 29).inner {
+            moved.field = EnvoyEncoding.bytes(1, Array(block))
+        }
+        return moved.applied(to: message)
+    }
 
     private func applied(to message: ArraySlice<UInt8>, _ numbers: ArraySlice<UInt64>) -> [UInt8] {
         guard let number = numbers.first else { return Array(message) }
+        let (inner, others): (ArraySlice<UInt8>?, [UInt8]) = Self.split(message, at: number)
+        if numbers.count == 1 || inner == nil && self.field.isEmpty { return others + self.field }
+        return others + EnvoyEncoding.bytes(number, self.applied(to: inner ?? [], numbers.dropFirst()))
+    }
+
+    /// The content of one field, and all other fields.
+    private static func split(_ message: ArraySlice<UInt8>, at number: UInt64) -> (
+        inner: ArraySlice<UInt8>?, others: [UInt8]
+    ) {
         var rest: ArraySlice<UInt8> = message
         var others: [UInt8] = []
         var inner: ArraySlice<UInt8>?
@@ -56,8 +77,7 @@ public struct PropertyPatch: Sendable, Equatable {
             rest = rest.dropFirst(length)
             if tag >> 3 == number { inner = content } else { others += message[start..<content.endIndex] }
         }
-        if numbers.count == 1 || inner == nil && self.field.isEmpty { return others + self.field }
-        return others + EnvoyEncoding.bytes(number, self.applied(to: inner ?? [], numbers.dropFirst()))
+        return (inner, others)
     }
 }
 
@@ -195,6 +215,17 @@ extension PropertyPatch.Resource {
         .init("upstream_connection_options", 30, .message([.init("tcp_keepalive", 1, .message(Self.keepalive))])),
         .init("close_connections_on_host_health_failure", 31, .flag), .init("respect_dns_ttl", 39, .flag),
         .init("connection_pool_per_downstream_connection", 51, .flag),
+        .init("common_http_protocol_options", 29, .message(Self.httpOptions)),
+        .init("least_request_lb_config", 37, .message([.init("slow_start_config", 3, .message(Self.slowStart))])),
+        .init("round_robin_lb_config", 56, .message([.init("slow_start_config", 1, .message(Self.slowStart))])),
+    ]
+
+    private static let httpOptions: [Property] = [
+        .init("idle_timeout", 1, .duration), .init("max_connection_duration", 3, .duration),
+    ]
+
+    private static let slowStart: [Property] = [
+        .init("slow_start_window", 1, .duration), .init("min_weight_percent", 3, .message([.init("value", 1, .share)])),
     ]
 
     private static let thresholds: [Property] = [

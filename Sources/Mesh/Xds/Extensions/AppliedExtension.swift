@@ -23,7 +23,10 @@ struct AppliedExtension {
         self.closesTCP = source.kind == .authorization || source.isRequired && isMeant
         switch source.target {
         case nil: break
-        case .address: self.cluster = "local_" + source.id
+        case .address(let host, let port):
+            // A cluster that changes ends its running calls. So each server has its own.
+            let server: String = String(host.map { ".:".contains($0) ? Character("_") : $0 })
+            self.cluster = "local_\(source.id)_\(source.usesGRPC ? "grpc" : "http")_\(server)_\(port)"
         case .upstream(let service):
             let upstream: ProxySnapshot.Upstream? = proxy.upstreams.first {
                 sameName($0.service, service) && $0.identity.peer == nil
@@ -38,6 +41,10 @@ struct AppliedExtension {
                 self.problem = "its target \(service) needs the protocol grpc"
             }
         }
+    }
+
+    fileprivate var deniesAllConnections: Bool {
+        self.problem == nil ? self.source.needsHTTP && self.closesTCP : self.source.failsClosed
     }
 
     /// The cluster for a target that is no upstream.
@@ -84,14 +91,17 @@ struct AppliedExtension {
         (resource.name, resource.typedConfig) = (filter.name, substitute)
         let plain = try EncodedResource(resource.name, resource)
         if let settings, self.problem == nil { resource.typedConfig = Google_Protobuf_Any(settings) }
-        set.insert(.filter, try EncodedResource(resource.name, resource))
+        let clusters: [String] = self.cluster.map { [$0] } ?? []
+        set.insert(.filter, try EncodedResource(resource.name, resource, clusters: clusters))
         set[.filter][resource.name]?.addPlainer(plain)
         filters.insert(filter, at: max(first, min(self.place(among: filters) ?? .max, filters.count - 1)))
     }
 
     /// Nil for the last place.
     private func place(among filters: [some ChainLink]) -> Int? {
-        let matches: [Int] = filters.indices.filter { filters[$0].isKind(self.source.neighbor) }
+        let matches: [Int] = filters.indices.filter {
+            filters[$0].name != CallerMetadata.filterName && filters[$0].isKind(self.source.neighbor)
+        }
         return switch self.source.location {
         case .first: 0
         case .last: nil
@@ -122,6 +132,10 @@ extension EnvoyFilterChain {
         }
         let gate: Int? = self.filters.lastIndex { $0.isKind("envoy.filters.network.rbac") }
         for one in remaining { try one.insert(into: &self.filters, from: (gate ?? -1) + 1, &set) }
+        // A filter denies only when the caller sends something. Until then, the caller could read.
+        if remaining.contains(where: \.deniesAllConnections) {
+            try self.changeLast(EnvoyTcpProxy.self) { $0.cluster = MeshName.closed }
+        }
     }
 
     mutating func addLogs(_ all: [AppliedExtension]) throws {
