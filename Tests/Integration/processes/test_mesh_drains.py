@@ -48,7 +48,9 @@ def test_no_request_on_an_open_connection_bypasses_a_new_check(mesh, version):
     with contextlib.ExitStack() as held:
         links = [held.enter_context(Connection(url, tls)) for _ in range(2)]
         assert all(link.ask("/").ok for link in links)
-        mesh.write({**DEFAULTS, "EnvoyExtensions": [{"Name": "builtin/ext-authz", "Arguments": {"Config": config}}]})
+        # An open connection has room for three.
+        guards = [{"Name": "builtin/ext-authz", "Arguments": {"Config": config}}] * 4
+        mesh.write({**DEFAULTS, "EnvoyExtensions": guards})
         eventually(lambda: envoy.stat("total_filter_chains_draining"))
         eventually(refuses)
         refusal = links[0].ask("/secret")
@@ -64,6 +66,25 @@ def test_no_request_on_an_open_connection_bypasses_a_new_check(mesh, version):
     # The first chain returns under its name.
     mesh.write(DEFAULTS)
     web.reaches("api", "/secret")
+
+
+def test_an_open_connection_keeps_a_new_check_when_the_agent_restarts(mesh):
+    judge = mesh.workload(lambda one: (401, "no") if one.path == "/secret" else "yes")
+    config = {"HttpService": {"Target": {"URI": f"127.0.0.1:{judge.port}", "Timeout": "10s"}}}
+    mesh.write(DEFAULTS)
+    mesh.allow("api", "api")
+    api = mesh.service("api", upstreams=["api"])
+    api.reaches("api")
+    url = f"https://{api.node.host}:{api.definition['Connect']['SidecarService']['Port']}"
+    tls = mesh.client(mesh.identity(api))
+    with Connection(url, tls) as first, Connection(url, tls) as second:
+        assert first.ask("/").ok and second.ask("/").ok
+        mesh.write({**DEFAULTS, "EnvoyExtensions": [{"Name": "builtin/ext-authz", "Arguments": {"Config": config}}]})
+        eventually(lambda: "drainConnectionUponCompletion" in api.envoy.config())
+        api.node.stop()
+        api.node.start()
+        api.envoy.wait()
+        assert (first.ask("/").status, second.ask("/secret").status) == (200, 401)
 
 
 def test_a_chain_that_the_agent_has_forgotten_is_drained(mesh):
@@ -105,7 +126,7 @@ def test_a_refused_grpc_call_is_repeated(mesh, version):
 
         eventually(answers)
         retries = web.envoy.stat("upstream_rq_retry")
-        mesh.write({"Kind": "mesh", "HTTP": {"SanitizeXForwardedClientCert": True}})
+        mesh.write({"Kind": "mesh", "TLS": {"Incoming": {"TLSMinVersion": "TLSv1_3"}}})
         eventually(lambda: "use a new connection" in envoy.config())
         assert echo(b"second", timeout=20) == b"second"
     assert seen.count(b"second") == 1
@@ -145,9 +166,12 @@ def test_the_refusal_of_a_service_is_not_retried(cluster, mesh, callee):
 
 
 @pytest.mark.parametrize("kind", ["http", "tcp", "named port", "tcp sidecar"])
-def test_a_revocation_warns_only_for_tcp(cluster, mesh, kind):
+def test_a_revocation_warns_of_closed_connections_only_for_tcp(cluster, mesh, kind):
     def warns(command):
-        return "closes the open connections" in cluster.any_server().serai(*command.split()).stderr
+        said = cluster.any_server().serai(*command.split()).stderr
+        if "delete" in command:
+            assert ("WebSockets" in said, "first bytes" in said) == (kind == "http", kind == "tcp")
+        return "closes the open connections" in said
 
     mesh.write({**DEFAULTS, "Protocol": "tcp" if kind == "tcp" else "http"})
     fields = {

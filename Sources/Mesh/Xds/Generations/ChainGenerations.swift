@@ -6,7 +6,7 @@ import SwiftProtobuf
 ///
 /// Envoy closes the connections of a chain that changes or goes, after its drain time. That time is short, because a deny must end
 /// connections. So a chain never changes: it is named after its content, and a matcher leads new connections to the newest one. An
-/// earlier one stays in the listener, unless its successor demands something that it did not.
+/// earlier one stays in the listener, unless its successor demands something that it can't do.
 public struct ChainGenerations: Sendable, Equatable, Codable {
     struct Chain: Sendable, Equatable, Codable {
         var name: String
@@ -14,12 +14,20 @@ public struct ChainGenerations: Sendable, Equatable, Codable {
         var purpose: String
         /// The checks that traffic must pass.
         var demands: Set<String>
-        /// The names of its HTTP filters that come from extensions.
+        /// The names of its HTTP filters that come from extensions, and of its `SpareFilters`.
         var extensions: [String]
         /// The name of its `DrainFilter`. Nil if it reads no requests.
         var drainFilter: String?
         /// A listener with only this chain. Protobuf adds it to the chains of the listener before these bytes.
         var bytes: Data
+        /// Nil unless it is only for trusted proxies.
+        var trust: Trust?
+    }
+
+    struct Trust: Sendable, Equatable, Codable {
+        /// The chain's purpose without the ranges.
+        var purpose: String
+        var ranges: Set<String>
     }
 
     /// The hash of the listener without its chains. If that changes, Envoy closes all connections.
@@ -35,12 +43,28 @@ public struct ChainGenerations: Sendable, Equatable, Codable {
 
     mutating func keep(from held: ChainGenerations) {
         guard held.frame == self.frame else { return }
-        let successors: [String: Chain] = Dictionary(self.current.map { ($0.purpose, $0) }) { first, _ in first }
         let names: Set<String> = Set(self.current.map(\.name))
-        let kept: [Chain] = (held.current + held.earlier).filter { chain in
-            !names.contains(chain.name) && successors[chain.purpose]?.demands.isSubset(of: chain.demands) == true
+        let replaced: [Chain] = (held.current + held.earlier).filter { !names.contains($0.name) }
+        var kept: [Chain] = []
+        for (chain, successor) in self.successors(of: replaced) where chain.spares(following: successor) != nil {
+            let lacking: Set<String> = successor.demands.subtracting(chain.demands).subtracting(successor.extensions)
+            if lacking.allSatisfy({ DrainFilter.statements(meeting: $0) != nil }) { kept.append(chain) }
         }
         self.earlier = Array(kept.prefix(self.maxEarlier))
+    }
+
+    /// Pairs each chain with the current one that would get its connections, if there is one.
+    func successors(of chains: [Chain]) -> [(chain: Chain, successor: Chain)] {
+        if chains.isEmpty { return [] }
+        let byPurpose: [String: Chain] = Dictionary(self.current.map { ($0.purpose, $0) }) { first, _ in first }
+        return chains.compactMap { chain -> (chain: Chain, successor: Chain)? in
+            if let same = byPurpose[chain.purpose] { return (chain, same) }
+            guard let trust = chain.trust else { return nil }
+            let wider: Chain? = self.current.first {
+                $0.trust?.purpose == trust.purpose && $0.trust?.ranges.isSuperset(of: trust.ranges) == true
+            }
+            return wider.map { (chain, $0) }
+        }
     }
 }
 
@@ -126,8 +150,10 @@ extension ChainGenerations {
                 let isShared: Bool = !written.hasTransportSocket && manager.statPrefix.hasPrefix("upstream.")
                 let scope: [String] = [sources] + demands + (isShared ? [] : purpose + [manager.rds.routeConfigName])
                 demands += manager.demands
+                let isByHost: Bool = manager.statPrefix.hasPrefix("hosts_")
+                try manager.addSpareFilters(isOutbound: isShared || isByHost)
                 extensions = manager.httpFilters.map(\.name)
-                    .filter { $0.hasPrefix(MeshName.guardPrefix) || $0.hasPrefix(MeshName.extensionPrefix) }
+                    .filter { isExtension(filter: $0) || $0.hasPrefix(SpareFilters.prefix) }
                 let drain: EnvoyHttpFilter = try DrainFilter.filter(for: manager, scope: scope)
                 drainFilter = drain.name
                 manager.httpFilters.insert(drain, at: 0)
@@ -138,11 +164,15 @@ extension ChainGenerations {
         chain.name = "\(label) #\(try chain.shortHash)"
         var alone = EnvoyListener()
         alone.filterChains = [chain]
+        let match: EnvoyFilterChainMatch = written.filterChainMatch
+        let trust: Trust = .init(
+            purpose: "\(written.name) \(match.serverNames) \(purpose.last ?? "")",
+            ranges: Set(match.directSourcePrefixRanges.map { "\($0.addressPrefix)/\($0.prefixLen.value)" }))
         self.current.append(
             Chain(
                 name: chain.name, purpose: label, demands: Set(demands), extensions: extensions,
                 drainFilter: drainFilter,
-                bytes: try alone.serializedBytes()))
+                bytes: try alone.serializedBytes(), trust: trust.ranges.isEmpty ? nil : trust))
         return chain
     }
 }

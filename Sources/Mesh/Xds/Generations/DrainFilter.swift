@@ -7,6 +7,8 @@ import SwiftProtobuf
 /// Each chain begins with a Lua filter that has no script. Once the chain has a successor, the filter gets one. The next response then
 /// has `Connection: close`, or comes with a GOAWAY. Running requests and streams go on.
 ///
+/// The script also makes up for some settings that the chain lacks.
+///
 /// A chain that has left its listener may lack a check, but Envoy serves its connections until the drain time ends. So its script
 /// also refuses each new request.
 enum DrainFilter {
@@ -22,7 +24,7 @@ enum DrainFilter {
     static let refusalHeader: String = "x-serai-outdated-connection"
 
     /// gRPC has no code for that status, and takes 503 as `UNAVAILABLE`.
-    private static let refusal: String = """
+    fileprivate static let refusal: String = """
         local kind = request:headers():get("content-type") or ""
         local status = kind:find("^application/grpc") and "503" or "\(Self.refusalStatus)"
         local tls = stream:downstreamSslConnection()
@@ -32,26 +34,45 @@ enum DrainFilter {
         """
 
     /// Envoy can drain on demand from 1.37 on.
-    fileprivate static func script(refuses: Bool) -> String {
-        """
-        function envoy_on_request(request)
-          local stream = request:streamInfo()
-          if stream.drainConnectionUponCompletion then stream:drainConnectionUponCompletion() end
-          \(refuses ? Self.refusal : "")
-        end
-        """
+    fileprivate static let draining: String =
+        "if stream.drainConnectionUponCompletion then stream:drainConnectionUponCompletion() end"
+
+    /// What meets a demand of the chain's successor. Nil if no script can.
+    static func statements(meeting demand: String) -> String? {
+        switch String(demand.prefix { $0 != " " }) {
+        case "sanitize": return #"request:headers():remove("x-forwarded-client-cert")"#
+        case "slashes":
+            return """
+                local path = (request:headers():get(":path") or ""):match("^[^?]*"):lower()
+                if path:find("//") or path:find("%%2f") or path:find("%%5c") then \(Self.refusal) end
+                """
+        case "underscores":
+            return """
+                local found = false
+                for name in pairs(request:headers()) do found = found or name:find("_") end
+                if found then \(Self.refusal) end
+                """
+        default: return nil
+        }
+    }
+
+    fileprivate static func script(_ statements: [String]) -> EnvoyLua {
+        var content: EnvoyLua = .init()
+        if statements.isEmpty { return content }
+        content.defaultSourceCode.inlineString = """
+            function envoy_on_request(request)
+            local stream = request:streamInfo()
+            \(statements.joined(separator: "\n"))
+            end
+            """
+        return content
     }
 
     /// Chains with the same settings and scope share one resource.
     static func filter(for manager: EnvoyHttpConnectionManager, scope: [String]) throws -> EnvoyHttpFilter {
         var settings: EnvoyHttpConnectionManager = manager
         (settings.statPrefix, settings.routeSpecifier) = (scope.joined(separator: " "), nil)
-        var filter = EnvoyHttpFilter()
-        filter.name = try Self.prefix + settings.shortHash
-        filter.configDiscovery = EnvoyExtensionConfigSource(of: EnvoyLua.self)
-        filter.configDiscovery.defaultConfig = try Google_Protobuf_Any(encoding: EnvoyLua())
-        filter.configDiscovery.applyDefaultConfigWithoutWarming = true
-        return filter
+        return try EnvoyHttpFilter(spare: Self.prefix + settings.shortHash, EnvoyLua())
     }
 }
 
@@ -104,26 +125,35 @@ extension AdsSession {
             \.generations)
         let current: Set<String> = Set((held + sent).flatMap(\.current).compactMap(\.drainFilter))
         let allowed: Set<String> = Set((held.flatMap(\.earlier) + wanted.flatMap(\.current)).compactMap(\.drainFilter))
-        let knowsAll: Bool =
-            (self[.listener].isResumed || self[.listener].acceptedCount > 0) && held.count == self[.listener].held.count
-        for name in self[.filter].names where target[.filter][name] == nil {
-            // Only messages with required fields fail to encode.
-            if name.hasPrefix(DrainFilter.prefix) {
-                var content = EnvoyLua()
-                if !current.contains(name) {
-                    // After a reconnect, the filter stays as it is until the client's chains are known.
-                    guard knowsAll || allowed.contains(name) else { continue }
-                    content.defaultSourceCode.inlineString = DrainFilter.script(refuses: !allowed.contains(name))
-                    if !allowed.contains(name) { self.resendListenersWithUnknownChains() }
-                }
-                target[.filter][name] = try? .filter(name, content)
-            } else if held.contains(where: { $0.earlier.contains { $0.extensions.contains(name) } }),
-                !held.contains(where: { $0.current.contains { $0.extensions.contains(name) } })
-            {
-                // A removed extension must not ask a server whose cluster is gone. This filter lets everything pass.
-                target[.filter][name] = try? .filter(name, EnvoyHTTPRBAC())
+        let knowsAll: Bool = self.knowsAllChains
+        let extended: Set<String> = self.addSpareFilters(to: &target)
+        var lacking: [String: Set<String>] = [:]
+        for chains in held {
+            let unseen: [ChainGenerations.Chain] = chains.earlier.filter { lacking[$0.drainFilter ?? ""] == nil }
+            for (chain, successor) in chains.successors(of: unseen) {
+                lacking[chain.drainFilter ?? ""] = successor.demands.subtracting(chain.demands)
             }
         }
+        for name in self[.filter].names where name.hasPrefix(DrainFilter.prefix) {
+            var statements: [String] = extended.contains(name) ? [CallerMetadata.statements] : []
+            if !current.contains(name) {
+                // After a reconnect, the filter stays as it is until the client's chains are known.
+                guard knowsAll || allowed.contains(name) else { continue }
+                statements.append(DrainFilter.draining)
+                statements += (lacking[name] ?? []).sorted().compactMap { DrainFilter.statements(meeting: $0) }
+                if !allowed.contains(name) || self.unsettledChains.contains(name) {
+                    statements.append(DrainFilter.refusal)
+                }
+                if !allowed.contains(name) { self.resendListenersWithUnknownChains() }
+            }
+            // Only messages with required fields fail to encode.
+            target[.filter][name] = try? .filter(name, DrainFilter.script(statements))
+        }
+    }
+
+    var knowsAllChains: Bool {
+        (self[.listener].isResumed || self[.listener].acceptedCount > 0)
+            && self[.listener].held.keys.allSatisfy { self.heldChains(of: $0) != nil }
     }
 
     /// The version of a listener does not tell its earlier chains. If they were not saved, they must go, or they would refuse for ever.

@@ -111,6 +111,29 @@ extension EnvoyJwtAuthentication {
     }
 }
 
+extension EncodedResource {
+    /// The filter for tokens, which also verifies those of the providers that only the earlier one has.
+    func verifyingTokens(of earlier: EncodedResource) throws -> EncodedResource {
+        func settings(_ resource: EncodedResource) throws -> EnvoyJwtAuthentication {
+            let outer: EnvoyTypedExtensionConfig = try .init(serializedBytes: resource.message.resource.value)
+            return try EnvoyJwtAuthentication(serializedBytes: outer.typedConfig.value)
+        }
+        let old: EnvoyJwtAuthentication = try settings(earlier)
+        var both: EnvoyJwtAuthentication = try settings(self)
+        let leaving: [String] = old.providers.keys.filter { both.providers[$0] == nil }.sorted()
+        both.providers.merge(old.providers) { new, _ in new }
+        both.requirementMap.merge(old.requirementMap) { new, _ in new }
+        if var rule = old.rules.first, !leaving.isEmpty {
+            let others: [EnvoyJwtRequirement] = leaving.map { EnvoyJwtRequirement.optional($0) }
+            rule.requires = .all(both.rules.map(\.requires) + others)
+            both.rules = [rule]
+        }
+        var result: EncodedResource = try .filter(self.name, both)
+        for form in [self] + self.plainer { result.addPlainer(form) }
+        return result
+    }
+}
+
 extension EnvoyJwtProvider {
     fileprivate init(_ issuer: TokenIssuer) {
         self.init()
