@@ -44,6 +44,8 @@ public struct ProxyStatus: Codable, Sendable {
     public var Connected: Bool?
     public var Problems: [Problem]?
     public var Resources: [ResourceType]
+    /// True if the built-in proxy runs in place of an Envoy. Nil otherwise.
+    public var BuiltIn: Bool?
 
     /// True if the proxy is registered, and no Envoy asks for its configuration.
     public var isAbsent: Bool { self.Connected == false && self.Since.isEmpty }

@@ -12,6 +12,8 @@ final class ProxyState: Sendable {
     let logger: Logger
     /// The listener for connections from the mesh; nil until it has opened.
     let listener = Mutex<(any Channel)?>(nil)
+    /// True while only Envoy could admit callers. The listener is then closed, so that the check of its port fails.
+    let needsEnvoy: Mutex<Bool> = Mutex(false)
     private let held = Mutex<ProxyCredentials?>(nil)
 
     /// The time limit for the TLS handshake.

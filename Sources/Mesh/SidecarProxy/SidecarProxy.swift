@@ -13,6 +13,8 @@ public actor SidecarProxy {
     private let group: any EventLoopGroup
     private let logger: Logger
     private var run: ProxyRun?
+    /// The id of the registration. Nil if flags define the proxy.
+    private var id: String?
     /// The upstreams that the log names as unusable.
     private var unusable: [String] = []
     /// The settings that the log names as ignored.
@@ -26,6 +28,7 @@ public actor SidecarProxy {
 
     /// Follows the registration of a proxy and applies its changes. Returns when the task is cancelled.
     public func serve(proxyID: String) async {
+        self.id = proxyID
         let logger = self.logger
         let follower = BlockingQuery(
             api: self.api, path: "/v1/agent/service/\(PercentEncoding.of(proxyID))", isHashed: true)
@@ -69,7 +72,7 @@ public actor SidecarProxy {
     public func apply(_ definition: ProxyDefinition) async {
         if let run, run.isSame(definition) { return await run.apply(definition.upstreams) }
         await self.stop()
-        let run = ProxyRun(definition, api: self.api, group: self.group, logger: self.logger)
+        let run = ProxyRun(definition, id: self.id, api: self.api, group: self.group, logger: self.logger)
         self.run = run
         await run.apply(definition.upstreams)
     }
@@ -92,6 +95,7 @@ public actor SidecarProxy {
 private actor ProxyRun {
     private nonisolated let definition: ProxyDefinition
     private nonisolated let state: ProxyState
+    private nonisolated let id: String?
     private let api: any AgentAPI
     private let group: any EventLoopGroup
     private let logger: Logger
@@ -102,8 +106,9 @@ private actor ProxyRun {
     private var upstreams: [ProxyDefinition.Upstream: Task<Void, Never>] = [:]
     private var isStopped = false
 
-    init(_ definition: ProxyDefinition, api: any AgentAPI, group: any EventLoopGroup, logger: Logger) {
+    init(_ definition: ProxyDefinition, id: String?, api: any AgentAPI, group: any EventLoopGroup, logger: Logger) {
         self.definition = definition
+        self.id = id
         self.state = ProxyState(definition, logger: logger)
         self.api = api
         self.group = group
@@ -149,6 +154,7 @@ private actor ProxyRun {
 
     private func begin() {
         let service = PercentEncoding.of(self.definition.service)
+        let query: [(String, String?)] = self.id == nil ? [] : [("proxy-id", self.id)]
         self.tasks = [
             Task {
                 await self.follow(AgentLeaf.self, "/v1/agent/connect/ca/leaf/\(service)", "certificate") {
@@ -159,7 +165,7 @@ private actor ProxyRun {
                 await self.follow(AgentRoots.self, "/v1/agent/connect/ca/roots", "roots") { await self.apply($0) }
             },
             Task {
-                await self.follow(ConnectionRules.self, "/v1/agent/connect/rules/\(service)", "rules") {
+                await self.follow(ConnectionRules.self, "/v1/agent/connect/rules/\(service)", "rules", query: query) {
                     await self.enforce($0)
                 }
             },
@@ -169,9 +175,11 @@ private actor ProxyRun {
         self.tasks += [
             Task {
                 let listener = InboundListener(state: state, application: application, ports: ports)
-                await self.listen(address, for: "the mesh", mayOpen: { state.inbound.hasRules }) { group in
+                let mayOpen: @Sendable () -> Bool = { state.inbound.hasRules && !state.needsEnvoy.withLock { $0 } }
+                await self.listen(address, for: "the mesh", mayOpen: mayOpen) { group in
                     let channel: any Channel = try await listener.open(address, on: group)
                     state.listener.withLock { $0 = channel }
+                    if !mayOpen() { channel.close(promise: nil) }
                     return channel
                 }
             }
@@ -179,10 +187,11 @@ private actor ProxyRun {
     }
 
     private nonisolated func follow<Value: Decodable & Sendable>(
-        _ type: Value.Type, _ path: String, _ what: String, _ take: @escaping @Sendable (Value) async -> Void
+        _ type: Value.Type, _ path: String, _ what: String, query: [(String, String?)] = [],
+        _ take: @escaping @Sendable (Value) async -> Void
     ) async {
         let logger = self.logger
-        await BlockingQuery(api: self.api, path: path).run(type, take) { error, count in
+        await BlockingQuery(api: self.api, path: path, query: query).run(type, take) { error, count in
             logger.complain(that: what, failed: error, count)
         }
     }
@@ -191,6 +200,9 @@ private actor ProxyRun {
         let old: ConnectionRules? = self.rules
         self.rules = rules
         let mayCall: Bool = rules.OutboundNeedsEnvoy == nil
+        let needsEnvoy: Bool = rules.InboundNeedsEnvoy != nil
+        self.state.needsEnvoy.withLock { $0 = needsEnvoy }
+        if needsEnvoy { self.state.listener.withLock { $0 }?.close(promise: nil) }
         let ended: Int = self.state.inbound.enforce(rules)
         self.state.outbound.allow { _ in mayCall }
         if ended > 0, rules.InboundNeedsEnvoy == nil {

@@ -42,12 +42,22 @@ def test_an_extension_stops_the_calls_in_its_direction(mesh, web, api):
         mesh.write(guarded(instance.name, direction))
         logs(instance, f"builtin/lua of service-defaults/{instance.name}")
         assert not web.call("api", timeout=5).ok
+        mesh.healthy("api", 0 if direction == "inbound" else 1)
         mesh.delete("service-defaults", instance.name)
         web.reaches("api")
 
     mesh.write(guarded("api", "outbound") | {"MaxRequestHeadersKB": 96})
     logs(api, "MaxRequestHeadersKB of service-defaults/api has no effect")
     web.reaches("api")
+
+
+def test_the_status_shows_the_proxy_while_it_runs(api):
+    def status():
+        return api.node.serai("connect", "status").stdout
+
+    eventually(status, lambda text: "built-in" in text and "not connected" not in text)
+    api.proxy.process.stop()
+    eventually(status, lambda text: "not connected" in text)
 
 
 def test_it_still_refuses_after_a_start_without_servers(cluster, mesh, web, api):
