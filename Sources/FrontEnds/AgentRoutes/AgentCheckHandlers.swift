@@ -27,7 +27,7 @@ struct AgentCheckHandlers {
                         row.serviceName.isEmpty ? .read(.node, row.node) : .read(.service, row.serviceName)
                     guard request.caller.permits(need), filter.admits(row) else { continue }
                     writer.key(text: check.id)
-                    writer.check(row)
+                    writer.check(row, exposedPort: self.agent.exposedChecks?[check.id]?.port ?? 0)
                 }
             }
         }

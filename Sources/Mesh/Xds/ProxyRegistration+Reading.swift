@@ -55,8 +55,7 @@ extension ProxyRegistration {
         let (service, address) = (block.take(\.destinationServiceName), block.take(\.localServiceAddress))
         if !service.isEmpty { self.service = service }
         if !address.isEmpty { self.localAddress = address }
-        // This tells `connect envoy -sidecar-for` and the checks which instance is meant.
-        _ = block.take(\.destinationServiceID)
+        self.serviceID = block.take(\.destinationServiceID)
         self.localPort = block.port(\.localServicePort)
         self.localSocketPath = block.take(\.localServiceSocketPath)
         for (place, port) in block.take(\.localServicePorts).enumerated() {
@@ -91,9 +90,7 @@ extension ProxyRegistration {
 
     private mutating func readExposedPaths(_ block: inout Block) throws(XdsError) {
         var expose = block.object(\.expose)
-        if expose.take(\.checks) {
-            self.problems.append("Proxy.Expose.Checks has no effect: agents check services directly")
-        }
+        self.exposesChecks = expose.take(\.checks)
         for var path in try expose.list(\.paths) {
             let spoken = path.take(\.protocol).asciiLowercased
             self.exposedPaths.append(

@@ -60,6 +60,8 @@ public struct ProxyRegistration: Sendable, Equatable {
     public var kind = Kind.sidecar
     /// The service behind the proxy. For a gateway, its own name.
     public var service = ""
+    /// The instance behind a sidecar. "" if the registration names none.
+    var serviceID: String = ""
     /// "" means all addresses.
     public var address = ""
     public var port = 0
@@ -75,6 +77,8 @@ public struct ProxyRegistration: Sendable, Equatable {
     /// The upstreams, without those that can't be reached.
     public var upstreams: [Upstream] = []
     public var exposedPaths: [ExposedPath] = []
+    /// The config entries can turn this on, too.
+    var exposesChecks: Bool = false
     /// The values of its `ProxyConfig`.
     public var config: [String: JSONValue] = [:]
     /// Says whether connections are redirected to the proxy. Nil if the config entries say it.

@@ -23,6 +23,7 @@ public struct ProxySnapshot: Sendable, Equatable {
     var exports: [Export] = []
     /// True for a sidecar that has had exports. Envoy closes all connections of a listener that begins or ceases to read server names.
     var readsServerNames: Bool = false
+    var exposedChecks: [ExposedCheck] = []
     /// The marks of its `ConnectionGate`s, by service.
     public var gateMarks: [String: String] = [:]
     /// True if the proxy's node advertises an IPv6 address.
@@ -140,6 +141,7 @@ public struct ProxySnapshot: Sendable, Equatable {
     /// The clusters, listeners and routes. Endpoints and secrets are built separately.
     public func resources() throws -> ResourceSet {
         var set = try self.extended(self.written())
+        try self.addExposedChecks(to: &set)
         for form in self.plainerForms {
             for (name, plainer) in try form.extended(form.written())[.listener] {
                 for one in [plainer] + plainer.plainer { set[.listener][name]?.addPlainer(one) }

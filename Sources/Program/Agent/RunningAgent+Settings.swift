@@ -129,6 +129,8 @@ extension RunningAgent {
             "lan": address, "lan_\(family)": address, "wan": wan, wan.contains(":") ? "wan_ipv6" : "wan_ipv4": wan,
         ]
         var settings = configuration.local
+        let firstPort: Int = configuration.ports.exposeMin
+        settings.exposedPorts = firstPort..<max(firstPort, configuration.ports.exposeMax + 1)
         settings.nodeName = identity.nodeName
         settings.nodeUUID = identity.nodeUUID
         settings.datacenter = identity.datacenter

@@ -4,7 +4,6 @@ extension ConfigurationKeys {
     private static let grpcTLS = "xDS always accepts TLS 1.2 and 1.3, and one file with the CAs of client certificates"
     static let enterprise = "it is an Enterprise feature"
     private static let asTokens = "policies and roles are kept as long as the tokens that have them"
-    static let exposedPorts = "checks go straight to the service, not through its proxy"
     static let noFederation = "datacenters are linked by serai datacenter join"
     static let ownTimeouts: String =
         "a client may pause for 30 s in a request, for 60 s in a response, and for 10 min between them"

@@ -132,7 +132,10 @@ enum ConfigurationKeys {
             "ports.sidecar_min_port", .count, default: "21000",
             "first port for sidecars that do not set one; with 0 every sidecar must set its port"),
         .used("ports.sidecar_max_port", .count, default: "21255", "last port for such sidecars"),
-        .ignored("ports.expose_min_port", exposedPorts), .ignored("ports.expose_max_port", exposedPorts),
+        .used(
+            "ports.expose_min_port", .requiredPort(\.ports.exposeMin), default: "21500",
+            "first port at which sidecars expose checks"),
+        .used("ports.expose_max_port", .requiredPort(\.ports.exposeMax), default: "21755", "last port for such checks"),
     ]
 
     private static let joining: [ConfigurationKey] = [

@@ -78,7 +78,7 @@ extension ConfigurationKeys {
     private static let formerlyIgnored: [String] = [
         "advertise_addr_wan", "advertise_addr_wan_ipv4", "advertise_addr_wan_ipv6", "advertise_reconnect_timeout",
         "auto_encrypt.allow_tls", "limits.request_limits", "limits.rpc_max_burst", "limits.rpc_rate",
-        "ports.serf_lan", "translate_wan_addrs",
+        "ports.expose_max_port", "ports.expose_min_port", "ports.serf_lan", "translate_wan_addrs",
     ]
 
     /// True if a mistake at this path is only a warning, because the files of a released version must still load.

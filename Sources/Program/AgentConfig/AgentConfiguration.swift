@@ -194,6 +194,9 @@ public struct AgentConfiguration: Sendable {
         public var server = 8300
         /// Nothing listens there. In `retryJoin` it stands for `server`.
         public var gossip = JoinPorts.usualGossip
+        /// The first and the last port at which sidecars expose checks.
+        public var exposeMin: Int = 21_500
+        public var exposeMax: Int = 21_755
         public init() {}
     }
 

@@ -11,6 +11,8 @@ public struct GRPCProbe: Probe, Equatable {
     public var service: String
     public var tls: ProbeTLS?
 
+    static let path: String = "/grpc.health.v1.Health/Check"
+
     public init(address: HostPort, service: String = "", tls: ProbeTLS? = nil) {
         self.address = address
         self.service = service
@@ -37,13 +39,16 @@ public struct GRPCProbe: Probe, Equatable {
 struct GRPCProber: Prober {
     private let target: GRPCProbe
     private let plan: CheckPlan
+    private let sidecar: HostPort?
     private let client: Result<GRPCClient, any Error>
 
-    init(probe: GRPCProbe, plan: CheckPlan, group: any EventLoopGroup) {
+    /// - Parameter sidecar: gets the call in place of the probe's address.
+    init(probe: GRPCProbe, plan: CheckPlan, group: any EventLoopGroup, sidecar: HostPort? = nil) {
         self.target = probe
         self.plan = plan
+        self.sidecar = sidecar
         self.client = Result {
-            let (host, port) = (probe.address.host, probe.address.port)
+            let (host, port) = (sidecar?.host ?? probe.address.host, sidecar?.port ?? probe.address.port)
             let tls = try probe.tls?.client(host: host, protocols: ["h2"])
             return GRPCClient(
                 host: host, port: port, authority: probe.tls?.serverName,
@@ -55,10 +60,14 @@ struct GRPCProber: Prober {
         do {
             let status = try await self.ask()
             if status == .serving {
-                return ProbeResult(status: .passing, output: "gRPC check \(self.target.target): success")
+                return ProbeResult(
+                    status: .passing, output: "gRPC check \(self.target.target): success",
+                    isRelayed: self.sidecar != nil)
             }
             let name = GRPCProber.name(of: status)
-            return ProbeResult(status: .critical, output: "gRPC \(self.target.target) serving status: \(name)")
+            return ProbeResult(
+                status: .critical, output: "gRPC \(self.target.target) serving status: \(name)",
+                isRelayed: self.sidecar != nil)
         } catch {
             return ProbeResult(status: .critical, output: self.reason(error))
         }
@@ -68,7 +77,7 @@ struct GRPCProber: Prober {
         var request = GRPCHealthCheckRequest()
         request.service = self.target.service
         let answer = try await self.client.get().ask(
-            "/grpc.health.v1.Health/Check", try request.serializedBytes(), timeout: self.plan.timeout.timeAmount)
+            GRPCProbe.path, try request.serializedBytes(), timeout: self.plan.timeout.timeAmount)
         return try GRPCHealthCheckResponse(serializedBytes: answer).status
     }
 
@@ -92,7 +101,7 @@ struct GRPCProber: Prober {
             case .status(.deadlineExceeded, _): "context deadline exceeded"
             case .status(_, let text): text
             case .unreachable(let cause):
-                if let dialling = ConnectFailure.dialling(self.target.address.text, cause) {
+                if let dialling = ConnectFailure.dialling((self.sidecar ?? self.target.address).text, cause) {
                     "connection error: desc = \"transport: Error while dialing: \(dialling)\""
                 } else {
                     "error reading from server: \(ConnectFailure.reason(cause))"

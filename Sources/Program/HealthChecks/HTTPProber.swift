@@ -59,7 +59,8 @@ struct HTTPProber: Prober {
     static let userAgent = "Consul Health Check"
     static let accept = "text/plain, text/*, */*"
 
-    init(probe: HTTPProbe, plan: CheckPlan, group: any EventLoopGroup) {
+    /// - Parameter sidecar: gets the request in place of the URL's host.
+    init(probe: HTTPProbe, plan: CheckPlan, group: any EventLoopGroup, sidecar: HostPort? = nil) {
         self.target = probe
         self.plan = plan
         self.shown = HTTPProbe.shown(probe.url)
@@ -68,7 +69,7 @@ struct HTTPProber: Prober {
         settings.serverName = probe.tls.serverName
         settings.connectTimeout = plan.timeout.timeAmount
         settings.followsRedirects = probe.followsRedirects
-        settings.proxies = .ofProcess
+        if sidecar == nil { settings.proxies = .ofProcess }
         self.client = WebClient(group: group, settings: settings)
         self.request = Result { () throws(WebError) in
             var request = WebRequest(probe.method, try WebURL(probe.url))
@@ -77,6 +78,11 @@ struct HTTPProber: Prober {
             }
             for (name, value) in [("User-Agent", HTTPProber.userAgent), ("Accept", HTTPProber.accept)]
             where !request.headers.contains(name: name) { request.headers.add(name: name, value: value) }
+            if let sidecar {
+                let host: String = request.url.authority
+                if !request.headers.contains(name: "Host") { request.headers.add(name: "Host", value: host) }
+                request.url.place = .host(sidecar.host, port: sidecar.port)
+            }
             request.body = ByteBuffer(string: probe.body)
             request.timeout = plan.timeout.timeAmount
             return request
@@ -114,7 +120,8 @@ struct HTTPProber: Prober {
         let lacksText: Bool = status == .passing && !search.isFound
         let result: String = response.status.text + (lacksText ? ", but without the expected text." : "")
         return ProbeResult(
-            status: lacksText ? .critical : status, output: "\(self.title): \(result) Output: \(tail.text)")
+            status: lacksText ? .critical : status, output: "\(self.title): \(result) Output: \(tail.text)",
+            isRelayed: response.headers.contains(name: "x-envoy-upstream-service-time"))
     }
 
     /// Why a request got no response, in words that fit after the URL.

@@ -32,6 +32,8 @@ extension Prober {
 public struct ProbeResult: Sendable, Equatable {
     var status: HealthStatus
     var output: String
+    /// True if a proxy has relayed the response of the service itself.
+    var isRelayed: Bool = false
 }
 
 /// The TLS settings of a probe.

@@ -23,6 +23,7 @@ public actor LocalAgent: LocalAgentAPI {
     private let store: any LocalStateStore
     private let process: any ProcessControlAPI
     let logger: Logger
+    public nonisolated let exposedChecks: ExposedChecks?
 
     private var isStarted = false
     private var runners: [ByteKey: any RunningCheck] = [:]
@@ -59,6 +60,7 @@ public actor LocalAgent: LocalAgentAPI {
         self.store = store
         self.process = process
         self.logger = logger
+        self.exposedChecks = ExposedChecks(ports: settings.exposedPorts)
         self.waiters = Waiters(atMost: settings.maximumWaiters)
     }
 
@@ -189,7 +191,8 @@ public actor LocalAgent: LocalAgentAPI {
         let sink: @Sendable (CheckReport) async -> Void = { [weak self] in await self?.receive($0) }
         let runner: any RunningCheck
         switch task {
-        case .probe(let plan, let delay):
+        case .probe(let written, let delay):
+            let plan: CheckPlan = self.exposedChecks?.reroute(written) ?? written
             runner = CheckRunner(plan: plan, run: run, firstDelay: delay, logger: self.logger, sink: sink)
         case .follow(let definition): runner = self.follower(of: definition, check: id, run: run, sink)
         }

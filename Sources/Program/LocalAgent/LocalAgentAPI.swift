@@ -130,6 +130,8 @@ public struct Metric: Sendable, Equatable {
 /// a leader. Writes return once they are durable in the agent's local state. The agent then updates the catalog.
 public protocol LocalAgentAPI: Sendable {
     func state() async -> LocalState
+    /// Nil if checks never go through sidecars.
+    var exposedChecks: ExposedChecks? { get }
     /// Returns once the generation differs from `generation`, or when the time is over. Returns at once if it already
     /// differs. Cancelling the task ends the wait.
     func waitForChange(after generation: UInt64, timeout: Nanoseconds) async

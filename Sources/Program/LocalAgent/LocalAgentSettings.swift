@@ -82,6 +82,8 @@ public struct LocalAgentSettings: Sendable {
     public var aliasPause = Nanoseconds.milliseconds(200)
     /// The ports for sidecars that don't specify one, lowest first. Nil means that each sidecar must specify one.
     public var sidecarPorts: ClosedRange<UInt32>? = 21_000...21_255
+    /// The ports at which sidecars expose checks.
+    public var exposedPorts: Range<Int> = ExposedChecks.usualPorts
 
     public var maximumServices = 4096
     public var maximumChecks = 8192

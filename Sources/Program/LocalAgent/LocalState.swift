@@ -1,3 +1,4 @@
+import APIModel
 import PersistentMap
 import Protocol
 import Units
@@ -11,6 +12,10 @@ public struct LocalState: Sendable {
     private let serviceRows: GroupedRows<LogService>
     /// Grouped by the id of their service.
     private let checkRows: GroupedRows<LogCheck>
+    /// Grouped by the id of their service.
+    var targets: GroupedRows<CheckTarget> = .init()
+    /// Increases when a `CheckTarget` changes, and when maintenance begins or ends.
+    public internal(set) var checksRevision: UInt64 = 0
 
     init(generation: UInt64, services: GroupedRows<LogService>, checks: GroupedRows<LogCheck>) {
         self.generation = generation
@@ -40,6 +45,14 @@ public struct LocalState: Sendable {
     public func checks(of service: LogService) -> [LogCheck] {
         let ids = Set([service.id, ""].flatMap { self.checkRows.groups.ids(in: ByteKey($0)) })
         return ids.sorted().compactMap { self.checkRows.all[$0] }
+    }
+
+    /// The targets of the service's checks, ordered by the ids of the checks.
+    public func checkTargets(of serviceID: String) -> [CheckTarget] { self.targets.rows(in: ByteKey(serviceID)) }
+
+    /// True if the service or its node is in maintenance.
+    public func isInMaintenance(_ serviceID: String) -> Bool {
+        self.check(Maintenance.nodeCheckID) != nil || self.check(Maintenance.servicePrefix + serviceID) != nil
     }
 
     /// The ids of the services that were added, removed or changed between the two states, in order. Some others are among them.

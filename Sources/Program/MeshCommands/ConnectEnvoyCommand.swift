@@ -4,6 +4,7 @@ import APIModel
 import ArgumentParser
 import FoundationEssentials
 import Glibc
+import MeshPolicy
 import Terminal
 import Units
 
@@ -78,9 +79,18 @@ struct ConnectEnvoy: AsyncParsableCommand {
             ? try await self.register(addresses, about, agent) : try await self.proxy(kind, agent)
         self.step("the proxy is \(proxy.id), for the service \(proxy.source)")
         (settings.proxyID, settings.service) = (proxy.id, proxy.source)
-        let shared = self.isLocalOnly ? [:] : try await agent.sharedSettings()
+        let shared = self.isLocalOnly ? nil : try await agent.sharedSettings()
         settings.config = EnvoySetting.merged(
-            proxy.Proxy?.config.mapValues(EnvoySetting.init(json:)) ?? [:], over: shared)
+            proxy.Proxy?.config.mapValues(EnvoySetting.init(json:)) ?? [:], over: shared?.config ?? [:])
+        if self.adminLog.isEmpty, let logs = AccessLogs(enabledIn: shared?.accessLogs ?? [:]) {
+            if logs.canOpen(runsHere: !self.bootstrap) {
+                settings.accessLogs = logs
+            } else {
+                Output.error(
+                    "Requests to the admin interface are not logged: Envoy may be unable to write AccessLogs.Path. "
+                        + "Set -admin-access-log-path")
+            }
+        }
         self.step("its Config has the keys [\(settings.config.keys.sorted().joined(separator: ", "))]")
         settings.ready = try await self.ready(proxy, addresses, agent)
         self.step(settings.ready.map { "/ready is served at \($0.text)" } ?? "/ready is not served")
@@ -90,6 +100,11 @@ struct ConnectEnvoy: AsyncParsableCommand {
         for text in self.flagsWithoutEffect(settings) { Output.error(text) }
         let text = try settings.json()
         if self.bootstrap { return Output.line(text) }
+        for address in try settings.staticAddresses where await address.isTaken() {
+            Output.error(
+                "\(proxy.id): \(address.text) is in use. Unless this is a hot restart, another proxy may respond "
+                    + "there: give each its own ports for /ready and metrics")
+        }
         let binary = self.binary.isEmpty ? "envoy" : self.binary
         self.step("starting \(binary)")
         try EnvoyProcess.become(binary, configuration: text, arguments: self.envoyArguments)

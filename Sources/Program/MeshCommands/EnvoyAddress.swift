@@ -1,3 +1,4 @@
+import Glibc
 import NIOCore
 import NIOPosix
 import Terminal
@@ -60,6 +61,19 @@ extension EnvoyBootstrap.Address {
             return port
         } catch {
             return nil
+        }
+    }
+
+    /// True if a program listens here.
+    func isTaken() async -> Bool {
+        do {
+            let channel: any Channel = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+                .bind(to: SocketAddress(ipAddress: self.host, port: self.port)).get()
+            try await channel.close()
+            return false
+        } catch {
+            return (error as? IOError)?.errnoCode == EADDRINUSE
         }
     }
 }

@@ -1,6 +1,7 @@
 import APIAnswers
 import APIClient
 import APIModel
+import JSON
 import NIOCore
 import Terminal
 import Units
@@ -116,17 +117,17 @@ struct EnvoyAgent: Sendable {
 
     /// The `Config` of `proxy-defaults`. It is empty when there are no proxy-defaults, and also when the agent can't get
     /// them: the mesh works without its servers, so a proxy must also be able to start without them.
-    func sharedSettings() async throws -> [String: EnvoySetting] {
+    func sharedSettings() async throws -> (config: [String: EnvoySetting], accessLogs: [String: JSONValue]) {
         let answer = try await self.entry("proxy-defaults/global")
-        if answer.status == 404 { return [:] }
+        if answer.status == 404 { return ([:], [:]) }
         // 429 means that the server is still starting.
         if answer.status == 429 || answer.status >= 500 {
             let reason = answer.text
             Output.error("The proxy-defaults can't be read, so Envoy starts without them: \(reason)")
-            return [:]
+            return ([:], [:])
         }
         let entry: EntryRow = try Self.read(answer, "the proxy-defaults")
-        return (entry.Config ?? [:]).mapValues { EnvoySetting(json: $0) }
+        return ((entry.Config ?? [:]).mapValues { EnvoySetting(json: $0) }, entry.AccessLogs ?? [:])
     }
 
     /// The ports on which a gateway accepts connections. Nil when they can't be read.

@@ -56,6 +56,8 @@ public struct EnvoyBootstrap: Sendable {
     public var token = ""
     public var admin = Address(host: "127.0.0.1", port: 19000)
     public var adminLog = "/dev/null"
+    /// Replaces `adminLog`.
+    var accessLogs: AccessLogs?
     /// This address answers 200 when the proxy is ready. Load balancers in front of gateways use it.
     public var ready: Address?
     /// The memory limit of a gateway in bytes, so that external clients can't use up the machine's memory. Nil for a sidecar.
@@ -80,9 +82,10 @@ public struct EnvoyBootstrap: Sendable {
     typealias Fields = [String: Any]
 
     private func content() throws -> Fields {
+        let log: Fields = self.accessLogs.map(EnvoyJSON.accessLog) ?? EnvoyJSON.fileLog(self.adminLog)
         var content: Fields = [
             "admin": [
-                "access_log": [EnvoyJSON.fileLog(self.adminLog)], "address": EnvoyJSON.address(self.admin),
+                "access_log": [log], "address": EnvoyJSON.address(self.admin),
                 "ignore_global_conn_limit": true,
             ] as Fields,
             "node": [
@@ -211,6 +214,14 @@ public struct EnvoyBootstrap: Sendable {
         return clusters + (try self.messages("envoy_extra_static_clusters_json"))
     }
 
+    /// The addresses of the listeners that don't come from the agent.
+    var staticAddresses: [Address] {
+        get throws {
+            try [self.ready, self.address("envoy_prometheus_bind_addr"), self.address("envoy_stats_bind_addr")]
+                .compactMap { $0 }
+        }
+    }
+
     /// True if a listener may pass requests to the admin interface.
     var callsAdmin: Bool {
         let keys = ["envoy_prometheus_bind_addr", "envoy_stats_bind_addr", "envoy_extra_static_listeners_json"]
@@ -257,10 +268,7 @@ public struct EnvoyBootstrap: Sendable {
             let paths = ["/stats": "/stats", "/stats/prometheus": "/stats/prometheus"]
             listeners.append(EnvoyJSON.listener("envoy_metrics_listener", address, paths: paths, to: "self_admin"))
         }
-        if let ready {
-            listeners.append(
-                EnvoyJSON.listener("envoy_ready_listener", ready, paths: ["/ready": "/ready"], to: "self_admin"))
-        }
+        if let ready { listeners.append(EnvoyJSON.readyListener(ready)) }
         return listeners + (try self.messages("envoy_extra_static_listeners_json"))
     }
 

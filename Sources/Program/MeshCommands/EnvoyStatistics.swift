@@ -1,3 +1,4 @@
+import LocalAgent
 import Terminal
 
 extension EnvoyBootstrap {
@@ -112,7 +113,7 @@ enum EnvoyJSON {
     /// - Parameter paths: for each path of the listener, the one at the cluster.
     static func listener(
         _ name: String, _ address: EnvoyBootstrap.Address, paths: [String: String], to cluster: String,
-        tls: EnvoyBootstrap.Metrics.TLS? = nil
+        tls: EnvoyBootstrap.Metrics.TLS? = nil, filters: [Fields] = []
     ) -> Fields {
         let routes = paths.sorted { $0.key < $1.key }.map { path, target -> Fields in
             ["match": ["path": path], "route": ["cluster": cluster, "prefix_rewrite": target]]
@@ -124,7 +125,9 @@ enum EnvoyJSON {
             "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
             [
                 "stat_prefix": name, "route_config": ["name": name, "virtual_hosts": [host]] as Fields,
-                "http_filters": [
+                // HAProxy checks with HTTP/1.0.
+                "http_protocol_options": ["accept_http_10": true, "default_host_for_http_10": "localhost"] as Fields,
+                "http_filters": filters + [
                     ["name": "envoy.filters.http.router", "typed_config": self.typed(router, [:])] as Fields
                 ],
             ])
@@ -135,6 +138,25 @@ enum EnvoyJSON {
             "name": name, "address": self.address(address), "filter_chains": [chain],
             "ignore_global_conn_limit": true,
         ]
+    }
+
+    /// `/ready`. Load balancers may send a PROXY header. The agent fails it during maintenance, and it works without the agent.
+    static func readyListener(_ address: EnvoyBootstrap.Address) -> Fields {
+        let lua: String = "envoy.extensions.filters.http.lua.v3.Lua"
+        let source: Fields = ["ads": Fields(), "resource_api_version": "V3"]
+        let discovery: Fields = [
+            "config_source": source, "type_urls": ["type.googleapis.com/" + lua],
+            "default_config": self.typed(lua, [:]), "apply_default_config_without_warming": true,
+        ]
+        let maintenance: Fields = ["name": ConnectionChecks.readinessFilter, "config_discovery": discovery]
+        var listener: Fields = self.listener(
+            "envoy_ready_listener", address, paths: ["/ready": "/ready"], to: "self_admin", filters: [maintenance])
+        let header: Fields = self.typed(
+            "envoy.extensions.filters.listener.proxy_protocol.v3.ProxyProtocol",
+            ["allow_requests_without_proxy_protocol": true])
+        let filter: Fields = ["name": "envoy.filters.listener.proxy_protocol", "typed_config": header]
+        listener["listener_filters"] = [filter]
+        return listener
     }
 
     private static func serverSocket(_ tls: EnvoyBootstrap.Metrics.TLS) -> Fields {

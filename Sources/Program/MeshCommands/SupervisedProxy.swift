@@ -11,7 +11,7 @@ extension EnvoyBootstrap {
         let agent = EnvoyAgent(client: client)
         let about: EnvoyAgent.About = try await agent.about()
         let proxy: AgentService = try await agent.proxy(id)
-        let shared: [String: EnvoySetting] = try await agent.sharedSettings()
+        let shared: [String: EnvoySetting] = try await agent.sharedSettings().config
         var settings = EnvoyBootstrap(
             proxyID: id, service: proxy.source, datacenter: about.datacenter, agent: .socket(path: socket))
         settings.config = EnvoySetting.merged(

@@ -108,7 +108,7 @@ def test_a_missing_file_cuts_off_only_the_service_that_needs_it(mesh, keys, web)
     link(mesh, keys, "missing.pem")
     eventually(lambda: web.call("bank"), lambda answer: answer.status == 503)
     assert ask_database(web.upstreams["database"]) == FROM_DATABASE
-    link(mesh, keys, "ca.pem")
+    shutil.copy(keys / "ca.pem", keys / "missing.pem")
     web.reaches("bank")
 
 

@@ -190,7 +190,9 @@ extension JSONWriter {
         }
     }
 
-    public mutating func check(_ check: HealthCheck, noTagsAreNull: Bool = false, peer: String = "") {
+    public mutating func check(
+        _ check: HealthCheck, noTagsAreNull: Bool = false, peer: String = "", exposedPort: Int = 0
+    ) {
         self.object { writer in
             writer.field("Node", check.node)
             writer.field("CheckID", check.id)
@@ -205,7 +207,7 @@ extension JSONWriter {
             writer.field("Type", check.type)
             writer.field("Interval", check.interval)
             writer.field("Timeout", check.timeout)
-            writer.field("ExposedPort", 0)
+            writer.field("ExposedPort", exposedPort)
             if !peer.isEmpty { writer.field("PeerName", peer) }
             writer.key("Definition")
             writer.raw(json: check.definitionJSON.isEmpty ? noFields : check.definitionJSON)

@@ -309,6 +309,15 @@ public nonisolated struct EnvoyListener: @unchecked Sendable {
   /// Clears the value of `defaultFilterChain`. Subsequent reads from it will return its default value.
   public mutating func clearDefaultFilterChain() {_uniqueStorage()._defaultFilterChain = nil}
 
+  public var enableReusePort: SwiftProtobuf.Google_Protobuf_BoolValue {
+    get {_storage._enableReusePort ?? SwiftProtobuf.Google_Protobuf_BoolValue()}
+    set {_uniqueStorage()._enableReusePort = newValue}
+  }
+  /// Returns true if `enableReusePort` has been explicitly set.
+  public var hasEnableReusePort: Bool {_storage._enableReusePort != nil}
+  /// Clears the value of `enableReusePort`. Subsequent reads from it will return its default value.
+  public mutating func clearEnableReusePort() {_uniqueStorage()._enableReusePort = nil}
+
   public var filterChainMatcher: EnvoyMatcher {
     get {_storage._filterChainMatcher ?? EnvoyMatcher()}
     set {_uniqueStorage()._filterChainMatcher = newValue}
@@ -742,7 +751,7 @@ nonisolated extension EnvoyFilterChain: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension EnvoyListener: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Listener"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}address\0\u{3}filter_chains\0\u{4}\u{2}per_connection_buffer_limit_bytes\0\u{4}\u{4}listener_filters\0\u{4}\u{4}socket_options\0\u{4}\u{2}listener_filters_timeout\0\u{3}traffic_direction\0\u{3}continue_on_listener_filters_timeout\0\u{4}\u{3}connection_balance_config\0\u{4}\u{2}access_log\0\u{4}\u{3}default_filter_chain\0\u{4}\u{7}filter_chain_matcher\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}address\0\u{3}filter_chains\0\u{4}\u{2}per_connection_buffer_limit_bytes\0\u{4}\u{4}listener_filters\0\u{4}\u{4}socket_options\0\u{4}\u{2}listener_filters_timeout\0\u{3}traffic_direction\0\u{3}continue_on_listener_filters_timeout\0\u{4}\u{3}connection_balance_config\0\u{4}\u{2}access_log\0\u{4}\u{3}default_filter_chain\0\u{4}\u{4}enable_reuse_port\0\u{4}\u{3}filter_chain_matcher\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -757,6 +766,7 @@ nonisolated extension EnvoyListener: SwiftProtobuf.Message, SwiftProtobuf._Messa
     var _connectionBalanceConfig: EnvoyListener.ConnectionBalanceConfig? = nil
     var _accessLog: [EnvoyAccessLog] = []
     var _defaultFilterChain: EnvoyFilterChain? = nil
+    var _enableReusePort: SwiftProtobuf.Google_Protobuf_BoolValue? = nil
     var _filterChainMatcher: EnvoyMatcher? = nil
 
       // This property is used as the initial default value for new instances of the type.
@@ -780,6 +790,7 @@ nonisolated extension EnvoyListener: SwiftProtobuf.Message, SwiftProtobuf._Messa
       _connectionBalanceConfig = source._connectionBalanceConfig
       _accessLog = source._accessLog
       _defaultFilterChain = source._defaultFilterChain
+      _enableReusePort = source._enableReusePort
       _filterChainMatcher = source._filterChainMatcher
     }
   }
@@ -811,6 +822,7 @@ nonisolated extension EnvoyListener: SwiftProtobuf.Message, SwiftProtobuf._Messa
         case 20: try { try decoder.decodeSingularMessageField(value: &_storage._connectionBalanceConfig) }()
         case 22: try { try decoder.decodeRepeatedMessageField(value: &_storage._accessLog) }()
         case 25: try { try decoder.decodeSingularMessageField(value: &_storage._defaultFilterChain) }()
+        case 29: try { try decoder.decodeSingularMessageField(value: &_storage._enableReusePort) }()
         case 32: try { try decoder.decodeSingularMessageField(value: &_storage._filterChainMatcher) }()
         default: break
         }
@@ -860,6 +872,9 @@ nonisolated extension EnvoyListener: SwiftProtobuf.Message, SwiftProtobuf._Messa
       try { if let v = _storage._defaultFilterChain {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 25)
       } }()
+      try { if let v = _storage._enableReusePort {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 29)
+      } }()
       try { if let v = _storage._filterChainMatcher {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 32)
       } }()
@@ -884,6 +899,7 @@ nonisolated extension EnvoyListener: SwiftProtobuf.Message, SwiftProtobuf._Messa
         if _storage._connectionBalanceConfig != rhs_storage._connectionBalanceConfig {return false}
         if _storage._accessLog != rhs_storage._accessLog {return false}
         if _storage._defaultFilterChain != rhs_storage._defaultFilterChain {return false}
+        if _storage._enableReusePort != rhs_storage._enableReusePort {return false}
         if _storage._filterChainMatcher != rhs_storage._filterChainMatcher {return false}
         return true
       }

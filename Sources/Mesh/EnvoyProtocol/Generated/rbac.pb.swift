@@ -226,6 +226,14 @@ public nonisolated struct EnvoyPrincipal: @unchecked Sendable {
     set {_uniqueStorage()._identifier = .notID(newValue)}
   }
 
+  public var directRemoteIp: EnvoyCidrRange {
+    get {
+      if case .directRemoteIp(let v)? = _storage._identifier {return v}
+      return EnvoyCidrRange()
+    }
+    set {_uniqueStorage()._identifier = .directRemoteIp(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Identifier: Equatable, Sendable {
@@ -235,6 +243,7 @@ public nonisolated struct EnvoyPrincipal: @unchecked Sendable {
     case any(Bool)
     case authenticated(EnvoyPrincipal.Authenticated)
     case notID(EnvoyPrincipal)
+    case directRemoteIp(EnvoyCidrRange)
 
   }
 
@@ -604,7 +613,7 @@ nonisolated extension EnvoyPermission.Set: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension EnvoyPrincipal: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Principal"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}and_ids\0\u{3}or_ids\0\u{1}any\0\u{1}authenticated\0\u{4}\u{4}not_id\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}and_ids\0\u{3}or_ids\0\u{1}any\0\u{1}authenticated\0\u{4}\u{4}not_id\0\u{4}\u{2}direct_remote_ip\0")
 
   fileprivate class _StorageClass {
     var _identifier: EnvoyPrincipal.OneOf_Identifier?
@@ -697,6 +706,19 @@ nonisolated extension EnvoyPrincipal: SwiftProtobuf.Message, SwiftProtobuf._Mess
             _storage._identifier = .notID(v)
           }
         }()
+        case 10: try {
+          var v: EnvoyCidrRange?
+          var hadOneofValue = false
+          if let current = _storage._identifier {
+            hadOneofValue = true
+            if case .directRemoteIp(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._identifier = .directRemoteIp(v)
+          }
+        }()
         default: break
         }
       }
@@ -729,6 +751,10 @@ nonisolated extension EnvoyPrincipal: SwiftProtobuf.Message, SwiftProtobuf._Mess
       case .notID?: try {
         guard case .notID(let v)? = _storage._identifier else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
+      }()
+      case .directRemoteIp?: try {
+        guard case .directRemoteIp(let v)? = _storage._identifier else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
       }()
       case nil: break
       }

@@ -19,6 +19,7 @@ extension ProxyCore {
         (self.saved, self.gates.all, self.secrets.tokenKeys) = (views, views.gates ?? [:], views.tokenKeys)
         self.secrets.unclaimedKeys = Set(self.secrets.tokenKeys.keys)
         self.chains = views.chains ?? [:]
+        self.restoreCheckPorts()
         let places: Set<String> = Set((views.far ?? [:]).keys)
         self.datacenters = places.filter { Place.peer(of: $0) == nil }
         self.catalog.silent = places.filter { views.far?[$0]?.isSilent == true }
@@ -31,6 +32,7 @@ extension ProxyCore {
         self.isSettling = false
         for id in self.gates.all.keys where !self.isRegistered(id) { self.gates.forget(id) }
         self.chains = self.chains.filter { self.isRegistered($0.key) }
+        for id in self.checks.ports.keys where !self.isRegistered(id) { self.forgetChecks(of: id) }
         self.peers.callees = self.peers.callees.filter { self.isRegistered($0) }
     }
 
@@ -58,6 +60,7 @@ extension ProxyCore {
     mutating func remember(_ chains: HeldChains, of id: String) -> [ProxyDirective] {
         guard self.isRegistered(id), self.chains[id] != chains else { return [] }
         self.chains[id] = chains
+        self.findCheckListeners(of: id)
         return [.save]
     }
 

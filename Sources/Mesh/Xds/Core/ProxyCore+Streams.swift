@@ -8,7 +8,7 @@ import Units
 
 extension ProxyCore {
     struct Registrations {
-        private var state = LocalState(generation: 0, services: [], checks: [])
+        private(set) var state = LocalState(generation: 0, services: [], checks: [])
         /// The ids of the proxies that were deregistered last, the oldest first. Their Envoys may still run for a while.
         private(set) var deregistered: [String] = []
         private static let mostDeregistered: Int = 1024
@@ -32,10 +32,13 @@ extension ProxyCore {
     }
 
     public mutating func update(_ state: LocalState) -> [ProxyDirective] {
-        for id in self.registrations.update(state) {
+        let revision: UInt64 = self.registrations.state.checksRevision
+        let changed: [String] = self.registrations.update(state)
+        for id in changed {
             guard let row = self.registrations[id] else {
                 self.gates.forget(id)
                 self.chains[id] = nil
+                self.forgetChecks(of: id)
                 self.peers.callees.remove(id)
                 self.remove(id, because: .deregistered(id))
                 continue
@@ -55,6 +58,8 @@ extension ProxyCore {
                 self.raise(.registration(id), .keepsOld(error), ["proxy": id])
             }
         }
+        for id in changed { self.findCheckListeners(of: id) }
+        if revision != self.registrations.state.checksRevision { self.checksChanged() }
         return self.finish()
     }
 

@@ -62,6 +62,8 @@ public struct EncodedResource: Sendable {
     var isEmptyList = false
     /// True for a secret whose certificate and key are files on the proxy's machine.
     var namesFiles = false
+    /// True for a cluster that the proxy refuses until some files exist on its machine.
+    var awaitsFiles: Bool = false
     /// True for a cluster whose addresses the proxy looks up.
     public var namesHosts: Bool = false
     /// The same resource without settings that the proxy or its machine may not allow. A client that refuses the normal

@@ -31,6 +31,7 @@ extension ProxySnapshot {
             listener.listenerFilters[place].filterDisabled = .any(of: ports.map(\.key))
         }
         listener.listenerFilters.insert(try .originalDestination(), at: 0)
+        listener.filterChains += try self.exposedChecks.map { try self.redirectedChain(of: $0) }
         guard self.settings.isPermissive, self.whyStrict == nil else { return }
         for (port, cluster) in ports {
             var chain = EnvoyFilterChain()

@@ -49,7 +49,8 @@ extension EnvoyRoute {
         self.route.cluster = cluster
         self.route.timeout = Google_Protobuf_Duration(timeout)
         self.route.idleTimeout = Google_Protobuf_Duration(idle)
-        if cluster != MeshName.localApp { self.route.retryPolicy = try .another() }
+        let isLocal: Bool = cluster == MeshName.localApp || cluster.hasPrefix("exposed_") && !cluster.contains(".")
+        self.route.retryPolicy = try isLocal ? .safeRequests : .another()
     }
 }
 

@@ -90,6 +90,7 @@ extension ProxySnapshot {
         var cluster = try self.plainMessage(service.cluster)
         // Callers have limits of their own, and here all of them come together.
         cluster.circuitBreakers = .unlimited
+        try cluster.speak(service.cluster.protocol, maxIdle: ProxyDefaults.externalIdleTime)
         if !service.hosts.isEmpty {
             cluster.type = .strictDns
             cluster.clearEdsClusterConfig()
@@ -106,6 +107,7 @@ extension ProxySnapshot {
         resource.namesHosts = service.hosts.contains(where: \.hasName)
         guard hasTLS else { return resource }
         // Envoy refuses the cluster if it can't read the files. Then this service fails, but all others work.
+        resource.awaitsFiles = true
         var closed = cluster
         closed.type = .static
         closed.clearEdsClusterConfig()

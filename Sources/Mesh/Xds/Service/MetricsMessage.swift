@@ -14,6 +14,9 @@ public struct MetricsMessage: Sendable {
     /// The addresses by the names of a terminating gateway's clusters.
     public private(set) var addresses: [String: Addresses] = [:]
 
+    /// True if Envoy could not open a listener since the last report.
+    private(set) var hasFailedListener: Bool = false
+
     public struct Addresses: Sendable, Equatable {
         /// Envoy sets it only when addresses come or go. Until then, a changed cluster has the count of the old one.
         public var count: Int = 0
@@ -90,6 +93,9 @@ public struct MetricsMessage: Sendable {
     private mutating func add(_ family: Bytes) {
         guard let name = WireFields.bytes(1, in: family) else { return }
         if Self.has(Self.plainPrefix, at: 0, in: name) { return self.readPlain(family, name) }
+        if Self.has("listener_manager.listener_create_failure", at: 0, in: name) {
+            self.hasFailedListener = (Self.value(of: family, .counter) ?? 0) > 0
+        }
         guard Self.has(Self.prefix, at: 0, in: name) else { return }
         if let counter = Counter.allCases.first(where: { Self.has(suffix: $0.suffix, name) }) {
             guard let value = Self.value(of: family, .counter), value > 0 else { return }

@@ -20,7 +20,8 @@ struct MetricsService: Sendable {
                 throw .status(.invalidArgument, "this is no report of metrics")
             }
             // Most reports of most proxies count no call.
-            if proxy != nil, message.proxy == nil, message.counts.isEmpty, message.addresses.isEmpty { continue }
+            let isEmpty: Bool = message.counts.isEmpty && message.addresses.isEmpty && !message.hasFailedListener
+            if proxy != nil, message.proxy == nil, isEmpty { continue }
             proxy = message.proxy ?? proxy
             guard let proxy else {
                 throw .status(.invalidArgument, "the first message does not contain the proxy's id")

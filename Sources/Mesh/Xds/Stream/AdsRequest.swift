@@ -61,6 +61,8 @@ public struct AdsResponse: Sendable {
     public var removed: [String]
     /// The names of the resources that the client does not have in any version.
     var new: Set<String>
+    /// The names of the listeners that don't share their ports.
+    var exclusive: Set<String> = []
 
     public var messages: [EnvoyResource] {
         self.resources.map { resource in
@@ -100,6 +102,9 @@ public struct AdsResponse: Sendable {
         message.typeURL = self.type.url
         message.nonce = self.nonce
         message.resources = self.messages
+        for place in message.resources.indices where self.exclusive.contains(message.resources[place].name) {
+            message.resources[place].makeExclusive()
+        }
         message.removedResources = self.removed
         return message
     }

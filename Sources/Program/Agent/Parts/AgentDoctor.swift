@@ -30,7 +30,7 @@ struct AgentDoctor: Sendable {
             certificates: { await mesh.otherCertificates() + mesh.certificates.manager.certificates() },
             others: {
                 await Self.slowedCallers(node.accounts, callers) + Self.rollback(seenBy: node.role)
-                    + Self.plainConnections(tally)
+                    + Self.plainConnections(tally, local)
             })
         switch node.role {
         case .server(let server):
@@ -63,10 +63,15 @@ struct AgentDoctor: Sendable {
         }
     }
 
-    private static func plainConnections(_ tally: TrafficTally) -> [Trouble] {
-        tally.plainDestinations(at: SystemClock.now()).map {
-            Trouble(.plainConnections, $0, "\($0) had some in the last 5 minutes", services: [$0])
+    private static func plainConnections(_ tally: TrafficTally, _ agent: LocalAgent) async -> [Trouble] {
+        var troubles: [Trouble] = []
+        for name in tally.plainDestinations(at: SystemClock.now()) {
+            let checks: String = await agent.directChecks(ofService: name).prefix(3).joined(separator: ", ")
+            let own: String = checks.isEmpty ? "" : ", and has checks that are not exposed: \(checks)"
+            troubles.append(
+                Trouble(.plainConnections, name, "\(name) had some in the last 5 minutes\(own)", services: [name]))
         }
+        return troubles
     }
 
     private static func rollback(seenBy role: NodeRole) -> [Trouble] {

@@ -62,7 +62,11 @@ public struct AgentCore: Sendable {
     // MARK: - The present state
 
     public var state: LocalState {
-        LocalState(generation: self.generation, services: self.rows.services.shown, checks: self.rows.checks.shown)
+        var state: LocalState = .init(
+            generation: self.generation, services: self.rows.services.shown, checks: self.rows.checks.shown)
+        state.targets = self.rows.checks.targets
+        state.checksRevision = self.rows.checks.revision
+        return state
     }
 
     /// The number of rows that differ from the catalog, including the node's own row and unfinished removals.

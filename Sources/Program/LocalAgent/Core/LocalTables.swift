@@ -71,6 +71,9 @@ struct LocalChecks: LocalTable {
     private(set) var all: [ByteKey: LocalCheck] = [:]
     /// The rows in their catalog form.
     private(set) var shown = GroupedRows<LogCheck>()
+    private(set) var targets: GroupedRows<CheckTarget> = .init()
+    /// See `LocalState.checksRevision`.
+    private(set) var revision: UInt64 = 0
     /// The ids of the checks that must be written to the catalog.
     private(set) var due: Set<ByteKey> = []
     /// The alias checks for services on this machine, grouped by the id of that service.
@@ -89,6 +92,7 @@ struct LocalChecks: LocalTable {
             self.all[id] = new
             self.shown.set(id, new?.row)
             if new?.mark.isDue == true { self.due.insert(id) } else { self.due.remove(id) }
+            if old?.definition != new?.definition { self.redefine(id, as: new?.definition) }
             if new?.mayBecomeOverdue == true { self.limited.set(id, ()) } else { self.limited.remove(id) }
             if old?.outputDueAt != new?.outputDueAt {
                 if let dueAt = old?.outputDueAt { self.outputQueue.remove(DueOutput(dueAt: dueAt, id: id)) }
@@ -101,6 +105,13 @@ struct LocalChecks: LocalTable {
                 self.changedTargets.insert(ByteKey(service))
             }
         }
+    }
+
+    private mutating func redefine(_ id: ByteKey, as definition: CheckDefinition?) {
+        let target: CheckTarget? = definition.flatMap { CheckTarget($0) }
+        guard target != self.targets.all[id] || Maintenance.isMaintenance(checkID: id.description) else { return }
+        self.targets.set(id, target)
+        self.revision += 1
     }
 
     /// The output that must be written to the catalog first.

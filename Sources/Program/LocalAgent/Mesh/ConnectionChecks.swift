@@ -7,6 +7,8 @@ import Units
 /// xDS stream to this agent. It is an ordinary TTL check with the name `ConnectionChecks.name`.
 public struct ConnectionChecks: Sendable {
     public static let name = "Envoy is connected to its agent"
+    /// The name of the filter with which the agent fails the `/ready` of a gateway in maintenance.
+    public static let readinessFilter: String = "readiness"
     /// The TTL of such a check.
     public static let lifetime = Nanoseconds.seconds(60)
 

@@ -17,6 +17,7 @@ FROM_APT = {
     "dnsmasq": ["dnsmasq-base"],
     "java": ["default-jdk-headless"],
     "jq": ["jq"],
+    "haproxy": ["haproxy"],
     "postgresql": ["postgresql"],
 }
 #: Programs that are only unpacked, with the packages that bring their libraries.

@@ -1,0 +1,154 @@
+# takes: 80 s
+# needs: envoy, haproxy
+"""The paths beside the mesh: from a service to its sidecar and back, and from a load balancer to a gateway."""
+
+import socket
+import threading
+import time
+
+import pytest
+from harness import Envoy, eventually, free_port, request
+from harness.processes import SERAI
+
+
+@pytest.fixture
+def api(mesh):
+    mesh.use_http()
+    mesh.allow("*", "*")
+    return mesh.service("api")
+
+
+@pytest.fixture
+def web(mesh, api):
+    instance = mesh.service("web", upstreams=["api"])
+    instance.reaches("api")
+    return instance
+
+
+def upstream(instance):
+    return instance.definition["Connect"]["SidecarService"]["Proxy"]["Upstreams"][0]
+
+
+def call(port, method="GET"):
+    return request(f"http://127.0.0.1:{port}/", method, timeout=5)
+
+
+def is_reported(node, port):
+    eventually(lambda: node.serai("connect", "status").stdout, lambda text: f"{port}': Address already in use" in text)
+
+
+def test_a_taken_port_is_reported_and_never_shared(cluster, mesh, web):
+    cluster.expect("a proxy refused a new configuration")
+    port = upstream(web)["LocalBindPort"]
+    mesh.service("cart")
+    mesh.service("jobs", upstreams=[{"DestinationName": "cart", "LocalBindPort": port}])
+    is_reported(web.node, port)
+    assert {call(port).text for _ in range(30)} == {"api"}
+
+    # The next agent changes the listener, and must know how it was opened.
+    web.node.stop()
+    mesh.write({"Kind": "service-defaults", "Name": "web", "MaxRequestHeadersKB": 90})
+    web.node.start()
+    eventually(web.envoy.config, lambda text: "max_request_headers_kb" in text)
+    web.envoy.wait()
+    web.proxy.process.stop()
+    eventually(lambda: call(port).text, lambda text: text == "cart")
+
+
+def test_an_upstream_keeps_its_port_until_the_new_one_is_free(cluster, web):
+    cluster.expect("a proxy refused a new configuration")
+    old, new = upstream(web)["LocalBindPort"], free_port()
+    with socket.create_server(("127.0.0.1", new)):
+        upstream(web)["LocalBindPort"] = new
+        web.node.put("/v1/agent/service/register", web.definition, token=web.token)
+        is_reported(web.node, new)
+        assert call(old).ok
+    eventually(lambda: call(new).ok and not call(old).ok)
+
+
+def test_a_hot_restart_takes_over_the_ports(mesh, api):
+    web, admin = mesh.register("web", upstreams=["api"]), free_port()
+    words = [SERAI, "connect", "envoy", "-sidecar-for=web", f"-envoy-binary={mesh.envoy}"]
+    words += [f"-admin-bind=127.0.0.1:{admin}", "--", "--concurrency", 2, "--parent-shutdown-time-s", 4]
+    words += ["--base-id", admin, "--restart-epoch"]
+    first = mesh.spawn("first", [*words, 0], web.node.environment(web.token))
+    Envoy(web.node, "web-sidecar-proxy", first, admin).wait()
+    web.reaches("api")
+    mesh.spawn("second", [*words, 1], web.node.environment(web.token))
+    answers = []
+    eventually(lambda: answers.append(web.call("api")) or not first.is_running)
+    assert all(answer.ok for answer in [*answers, web.call("api")])
+
+
+def test_the_sidecar_closes_an_idle_connection_before_its_service_does(api, web):
+    connection = threading.local()
+
+    def respond(_):
+        if time.monotonic() - getattr(connection, "used", time.monotonic()) > 2:
+            raise ConnectionAbortedError
+        connection.used = time.monotonic()
+        return "api"
+
+    api.workload.respond = respond
+    assert web.call("api").ok
+    time.sleep(3)
+    assert call(upstream(web)["LocalBindPort"], "POST").ok
+
+
+def test_only_safe_requests_are_repeated_when_the_service_closes_without_a_response(api, web):
+    def respond(_):
+        if len(api.workload.requests) == 1:
+            raise ConnectionAbortedError
+        return "api"
+
+    api.workload.respond = respond
+    for method in ("POST", "GET", "PUT", "HEAD", "PATCH", "OPTIONS", "DELETE"):
+        api.workload.requests.clear()
+        found = call(upstream(web)["LocalBindPort"], method).status, len(api.workload.requests)
+        assert found == ((200, 2) if method in ("GET", "HEAD", "OPTIONS") else (503, 1)), method
+
+
+def test_haproxy_checks_a_gateway_and_maintenance_drains_it(cluster, mesh, api, folder):
+    node, port, ready, stats = cluster.agent(), free_port(), free_port(), free_port()
+    listener = {"Port": port, "Protocol": "http", "Services": [{"Name": "api", "Hosts": ["*"]}]}
+    mesh.write({"Kind": "ingress-gateway", "Name": "front", "Listeners": [listener]})
+    mesh.gateway("ingress", "front", node, f"-envoy-ready-bind-port={ready}").wait()
+    lines = ["defaults", "mode http", *(f"timeout {name} 5s" for name in ("connect", "client", "server"))]
+    lines += ["listen front", f"bind 127.0.0.1:{stats}", "stats uri /stats", "option httpchk /ready"]
+    for number, header in enumerate(["", "send-proxy", "send-proxy-v2"]):
+        lines.append(f"server gateway{number} {node.host}:{ready} check inter 500ms {header}")
+    (folder / "haproxy.cfg").write_text("\n".join(lines) + "\n")
+    mesh.spawn("haproxy", ["/usr/sbin/haproxy", "-n", 100, "-f", folder / "haproxy.cfg"])
+
+    def all_checks_get(result):
+        eventually(lambda: request(f"http://127.0.0.1:{stats}/stats;csv").text, lambda text: text.count(result) == 3)
+
+    all_checks_get("L7OK,200")
+    mesh.healthy("api")
+    for scope in (["-service=front"], []):
+        node.serai("maint", "-enable", *scope)
+        all_checks_get("L7STS,503")
+        if scope:
+            assert request(f"http://{node.host}:{port}/").ok
+        node.serai("maint", "-disable", *scope)
+        all_checks_get("L7OK,200")
+    node.stop()
+    assert request(f"http://{node.host}:{ready}/ready").ok
+
+
+@pytest.mark.parametrize("form", [{}, {"TextFormat": "%REQ(:PATH)%"}, {"JSONFormat": '{"path":"%REQ(:PATH)%"}'}])
+def test_access_logs_include_the_admin_interface(mesh, folder, form):
+    log = folder / "access.log"
+    sink = {"Type": "file", "Path": str(log)} if form else {}
+    mesh.write({"Kind": "proxy-defaults", "Name": "global", "AccessLogs": {"Enabled": True, **sink, **form}})
+    envoy = mesh.service("web").envoy
+    envoy.wait()
+    envoy.admin("/server_info")
+    envoy.process.stop()
+    assert "/server_info" in (log.read_text() if form else envoy.process.output)
+
+
+def test_the_write_warns_when_a_gateway_moves_to_another_port(cluster, mesh, folder):
+    entry = 'Kind = "api-gateway"\nName = "front"\nListeners = [{Name = "main", Protocol = "http", Port = %d}]'
+    said = [cluster.agent().serai("config", "write", "-", stdin=entry % port).stderr for port in (8081, 8082)]
+    assert ["port 8081 closes even if port 8082 is in use" in text for text in said] == [False, True]
