@@ -61,7 +61,10 @@ enum ConfigHandlers {
         let shown: [ConfigEntry] = skipped.filter {
             request.caller.permits(.read(.mesh)) && $0.isVisible(to: request.caller)
         }
-        for text in self.warnings(skipped: shown) { response.headers.append(("X-Serai-Warning", text)) }
+        var warnings: [String] = self.warnings(skipped: shown)
+        warnings += registry.extensionWarnings(writing: entry, readsGateways: request.caller.permits(.read(.mesh)))
+            .prefix(4)
+        if !warnings.isEmpty { response.headers.append(("X-Serai-Warning", warnings.joined(separator: "; "))) }
         return response
     }
 
@@ -100,7 +103,7 @@ enum ConfigHandlers {
         let (text, name) = self.path(of: request)
         if let name { return try await self.one(try self.kind(text, status: 500), name, api, request) }
         let kinds = text.isEmpty ? ConfigEntry.Kind.allCases : [try self.kind(text, status: 500)]
-        let filter = try request.filter(.configEntry)
+        let filter = try request.filter(ConfigEntry.filterSchema(of: text.isEmpty ? nil : kinds.first))
         let query: (Registry) throws(APIError) -> Answer<[ConfigEntry]> = { registry in
             let answers = kinds.map { kind in
                 registry.configEntries(kind).map { registry.withStatus($0) }
@@ -200,16 +203,6 @@ extension APIError {
         case .invalid: self.init(500, error.text)
         }
     }
-}
-
-extension FilterSchema<ConfigEntry> {
-    fileprivate static let configEntry = FilterSchema([
-        "Kind": .string { $0.kind.rawValue },
-        "Name": .string { $0.name },
-        "Meta": .map({ $0.meta[$1] }, isEmpty: { $0.meta.isEmpty }),
-        "CreateIndex": .integer { Int64(clamping: $0.createIndex) },
-        "ModifyIndex": .integer { Int64(clamping: $0.modifyIndex) },
-    ])
 }
 
 extension ViewTopic {

@@ -62,7 +62,7 @@ extension ProxySnapshot {
         let route: String = export.map { MeshName.peerRoutePrefix + $0.peer.name } ?? MeshName.publicListener
         let filters: [EnvoyHttpFilter] = try [self.tokenFilter(rules, route: route, &set), .closed(), .rateLimits()]
         chain.filters.append(
-            try self.requests(MeshName.publicListener, route: route, filters) {
+            try self.requests(MeshName.publicListener, route: route, self.callerFilters + filters) {
                 $0.inbound(self, isFromPeer: export != nil)
             })
         set.insert(.route, try self.inboundRoute(route, self.access(by: rules, export, readsRequests: true)))
