@@ -53,6 +53,8 @@ struct AppliedExtension {
             guard case .address(let host, let port) = self.source.target, let name = self.cluster else { return nil }
             var cluster: EnvoyCluster = .init()
             (cluster.name, cluster.type, cluster.circuitBreakers) = (name, .static, .unlimited)
+            // Its metrics keep their name when the server moves.
+            cluster.altStatName = "local_" + self.source.id
             if IPAddress(host) == nil {
                 (cluster.type, cluster.dnsLookupFamily, cluster.waitForWarmOnInit) = (.strictDns, .v4Preferred, false)
             }
