@@ -145,6 +145,7 @@ verify: test-all needs-chaos
 	Tests/Integration/fuzzers/run --seconds 10
 	Benchmarks/growth
 	LIFECYCLE_OPERATIONS=all TEST_SECONDS=2400 $(PROCESSES) lifecycle
+	MODEL_MINUTES=5 $(PROCESSES) --once test_mesh_model.py
 	chaos/run standard --seconds 180
 
 chaos: needs-chaos build

@@ -1,0 +1,178 @@
+"""The real side: Envoys that run through all cases, and services that record what they get."""
+
+import base64
+import functools
+import itertools
+import json
+import pathlib
+import re
+import time
+from collections.abc import Mapping
+
+from harness import Connection, Failed, Mesh, Request, eventually
+from harness.meshes import KINDS
+from identity_provider import IdentityProvider
+
+from .world import (
+    DENIED,
+    EXIT,
+    FORBIDDEN_WORD,
+    GATEWAY,
+    INGRESS,
+    INSTANCES,
+    JUDGE_PORT,
+    SCRIPTS,
+    SIDECAR,
+    TOKENS,
+    UPSTREAMS,
+    WATCHED,
+    Arrival,
+    Block,
+    Call,
+    Entries,
+    Outcome,
+)  # fmt: skip
+
+#: Every case has these entries, with at least these fields.
+BASE: Entries = {
+    ("proxy-defaults", "global"): {"Kind": "proxy-defaults", "Name": "global", "Config": {"protocol": "http"}},
+    ("service-defaults", "db"): {"Kind": "service-defaults", "Name": "db", "Protocol": "tcp"},
+    ("terminating-gateway", EXIT): {"Kind": "terminating-gateway", "Name": EXIT, "Services": [{"Name": "ext"}]},
+}
+
+
+class Refused(Failed):
+    """The servers do not accept the entries."""
+
+
+class Deployment:
+    def __init__(self, mesh: Mesh, providers: Mapping[str, IdentityProvider], folder: pathlib.Path) -> None:
+        self.mesh, self.agent = mesh, mesh.cluster.agent()
+        self.entries: Entries = {}
+        self.numbers = itertools.count()
+        #: By the number of a call that is on its way.
+        self.arrivals: dict[str, list[Arrival]] = {}
+        #: The instance behind each port that `connect explain` can name.
+        self.ports: dict[int, str] = {}
+        #: What the names with a dollar sign stand for.
+        self.texts = {name: f"function envoy_on_request(h) {code} end" for name, code in SCRIPTS.items()}
+        for name, (signer, claims) in TOKENS.items():
+            self.texts[name] = providers[signer].token("", **{"exp": int(time.time()) + 10**6, "sub": name, **claims})
+        for name, provider in providers.items():
+            file = folder / f"{name}.json"
+            file.write_text(json.dumps(provider.keys))
+            self.texts |= {f"$FILE_{name}": str(file), f"$KEYS_{name}": base64.b64encode(file.read_bytes()).decode()}
+            self.texts |= {f"$URI_{name}": f"{provider.url}/keys", f"$CA_{name}": provider.authority}
+        self.judge = mesh.workload(
+            lambda one: (DENIED if FORBIDDEN_WORD in one.path.partition("?")[0] else 200, ""), port=JUDGE_PORT
+        )
+        self.write(BASE)
+        self.start()
+
+    def start(self) -> None:
+        mesh = self.mesh
+        for id, (service, version, health) in INSTANCES.items():
+            respond, meta = functools.partial(self.respond, id), {"version": version}
+            if service == "ext":
+                port = mesh.workload(respond).port
+                self.ports[port] = id
+                row = {"Service": service, "Port": port, "Meta": meta}
+                self.agent.put("/v1/catalog/register", {"Node": id, "Address": "127.0.0.1", "Service": row})
+                continue
+            sidecar = {"SidecarService": {"Checks": [{"Name": "Fixed", "TTL": "240h", "Status": health}]}}
+            instance = mesh.register(service, id=id, respond=respond, Meta=meta, Connect=sidecar, Check=None)
+            self.ports[instance.sidecar_port] = id
+            if health != "critical":
+                mesh.sidecar(instance)
+        upstreams = [{"DestinationName": name, "LocalBindPort": port} for port, name in UPSTREAMS.items()]
+        self.caller = mesh.service(SIDECAR, upstreams=upstreams)
+        mesh.gateway("api", GATEWAY)
+        mesh.gateway("ingress", INGRESS)
+        mesh.gateway("terminating", EXIT, services=["ext"]).wait()
+        mesh.healthy("ext")
+        eventually(self.streams, lambda found: len(found) == len(mesh.processes), what="all Envoys are connected")
+
+    def filled(self, text: str) -> str:
+        return re.sub(r"\$\w+", lambda name: json.dumps(self.texts[name[0]])[1:-1], text)
+
+    def named(self, text: str) -> str:
+        for name in TOKENS if "ey" in text else ():
+            token = self.texts[name]
+            text = re.sub(token.split(".")[1] + "=*", f"payload of {name}", text.replace(token, name))
+        return text
+
+    # Entries
+
+    def approach(self, wanted: Entries) -> str:
+        """Writes and deletes until only refused steps are left. Returns the refusals."""
+        while True:
+            steps = [key for key in wanted if wanted[key] != self.entries.get(key)]
+            steps += sorted(self.entries.keys() - wanted.keys(), key=lambda key: (KINDS.index(key[0]), key))
+            refusals: list[str] = []
+            for key in steps:
+                if key in wanted:
+                    answer = self.agent.ask("/v1/config", "PUT", self.filled(json.dumps(wanted[key])))
+                else:
+                    answer = self.agent.ask(f"/v1/config/{key[0]}/{key[1]}", "DELETE")
+                if not answer.ok:
+                    refusals.append(f"{key}: {answer}")
+                elif key in wanted:
+                    self.entries[key] = wanted[key]
+                else:
+                    del self.entries[key]
+            if len(refusals) == len(steps):
+                return "\n".join(refusals)
+
+    def write(self, wanted: Entries) -> None:
+        if "subset" in (refusals := self.approach(wanted)):
+            # Resolvers can need each other's subsets.
+            for entries in (self.entries, wanted):
+                links = ("Failover", "Redirect")
+                self.approach({key: {n: v for n, v in one.items() if n not in links} for key, one in entries.items()})
+            refusals = self.approach(wanted)
+        if refusals:
+            raise Refused(refusals)
+        self.entries = dict(wanted)
+
+    def streams(self) -> list[list[Block]]:
+        return [one["Resources"] for one in self.agent.get("/v1/agent/connect/proxies")]
+
+    def settle(self) -> None:
+        """Waits until the streams are quiet. A change may still be on its way, so a comparison needs patience."""
+
+        def pending() -> list[Block]:
+            before = self.streams()
+            time.sleep(0.1)
+            kinds = [(kind, stream in before) for stream in self.streams() for kind in stream]
+            return [kind for kind, is_quiet in kinds if not is_quiet or kind["Accepted"] != kind["Wanted"]]
+
+        eventually(pending, lambda kinds: not kinds, what="the Envoys accept their configuration", pause=0)
+
+    # Calls
+
+    def respond(self, instance: str, request: Request) -> tuple[int, str]:
+        lines = ((name, self.named(",".join(found))) for name in WATCHED if (found := request.headers.get_all(name)))
+        arrival = Arrival(instance, self.named(request.path), tuple(lines))
+        self.arrivals.get(request.headers.get("x-call", ""), []).append(arrival)
+        return int(request.headers.get("x-status", 200)), ""
+
+    def connect(self, call: Call) -> Connection:
+        return Connection(f"http://{'127.0.0.1' if call.source == SIDECAR else self.agent.host}:{call.port}")
+
+    def send(self, call: Call, connection: Connection) -> tuple[Outcome, str]:
+        """Also returns the response's text. Any thread may call this, so it can't tell who was asked."""
+        number = str(next(self.numbers))
+        self.arrivals[number] = []
+        headers = [("x-call", number), *((name, self.filled(value)) for name, value in call.headers)]
+        body = None if call.method == "GET" else "body"
+        answer = connection.ask(self.filled(call.target), call.method, body, headers=headers)
+        mark = ",".join(answer.headers.get_all("x-mark", [])) if answer.ok else ""
+        status = DENIED if answer.status == 401 else answer.status
+        return Outcome(status, tuple(self.arrivals.pop(number)), mark=mark), answer.text
+
+    def observe(self, call: Call) -> tuple[Outcome, str]:
+        """Sends a call on a new connection, while no other one is on its way."""
+        self.judge.requests.clear()
+        with self.connect(call) as connection:
+            outcome, text = self.send(call, connection)
+        return outcome._replace(asked=tuple(one.path.partition("?")[0] for one in self.judge.requests)), text

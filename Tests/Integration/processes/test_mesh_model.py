@@ -1,0 +1,26 @@
+# takes: 60 s
+# needs: envoy
+"""Real Envoys do what a model says, with generated entries and requests. So do they while an entry changes.
+
+MODEL_SEEDS names the cases, with commas. MODEL_MINUTES searches that long, from the first of them or from TEST_SEED.
+"""
+
+import contextlib
+
+from harness import PRODUCTION
+from identity_provider import IdentityProvider
+from meshmodel.deployment import BASE, Deployment
+from meshmodel.search import Search
+from meshmodel.world import PROVIDERS
+
+SETTING = PRODUCTION.sized(servers=1, agents=1)
+
+
+def test_the_mesh_does_what_its_entries_say(mesh, folder, capsys):
+    # A long search shows each failure at once.
+    with contextlib.ExitStack() as stack, capsys.disabled():
+        providers = {name: stack.enter_context(IdentityProvider(folder / name)) for name in PROVIDERS}
+        real = Deployment(mesh, providers, folder)
+        failed = Search(real).run()
+        real.write(BASE)
+    assert not failed, "the output above has the case of each of these seeds"
