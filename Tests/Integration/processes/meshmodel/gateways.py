@@ -136,12 +136,14 @@ def choose(entries: Entries, call: Call) -> Choice | None:
         serving += [(own, listener, route) for own, route in bound(entries, listener) if fnmatch.fnmatch(host, own)]
         if demand(listener, {}):
             break
+    # Differs: two listeners for one host
+    serving.sort(key=lambda one: (one[2]["Name"], fitting.index(one[1])))
     patterns = sorted({own for own, _, _ in serving}, key=narrowness, reverse=True)
     nearest = [listener for own, listener, _ in serving if own == patterns[0]]
     for pattern in patterns:
         choices = [
             Choice(as_router(match), rule, demand(listener, rule))
-            for own, listener, route in sorted(serving, key=lambda one: one[2]["Name"])
+            for own, listener, route in serving
             if own == pattern and listener in nearest
             for rule in at(route, "Rules")
             for match in rule.get("Matches") or [{}]
