@@ -26,7 +26,7 @@ extension EnvoyPrincipal {
         case .orIds(let all)?: all.ids.contains { $0.fits(uris) }
         case .notID(let other)?: !other.fits(uris)
         case .authenticated(let name)?: uris.contains { name.principalName.fits($0) }
-        case nil: false
+        case .directRemoteIp?, nil: false
         }
     }
 }
