@@ -26,4 +26,6 @@ def serves_without_servers(release, cluster, envoy):
     agent.start(wait=False)
     release.compare_agent(agent)
     proxy = cluster.start_envoy("web-1", envoy)
-    eventually(lambda: hosts(proxy), lambda found: found == release.answers["proxy"][0]["body"])
+    # The stored sidecar has `Expose.Checks`, which releases up to 0.5.0 ignore.
+    wanted = sorted({*release.answers["proxy"][0]["body"], "exposed_check_86558f6ea2150cf4 127.0.0.1:21500"})
+    eventually(lambda: hosts(proxy), lambda found: found == wanted)
