@@ -32,7 +32,8 @@ def test_after_a_new_key_and_a_recovery(folder):
         run(SERAI, "operator", "raft", "recover", "-data-dir", survivor.data, "-allow-data-loss")
         wait_for_more(survivor, 3)
         assert survivor.pid == pid and status(survivor)["Last"]["Server"] == survivor.name
-        assert min(map(number, store.glob("serai-*.snap"))) > before
+        # A backup that was under way at the loss starts a new series. The old one then stays for three intervals.
+        eventually(lambda: min(map(number, store.glob("serai-*.snap"))), lambda oldest: oldest > before)
 
 
 def test_the_last_backup_of_a_lost_past_is_named_and_kept(folder):
