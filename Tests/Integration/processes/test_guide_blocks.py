@@ -8,7 +8,7 @@ import pages
 import pytest
 
 GUIDES = sorted(str(path.relative_to(pages.ROOT)) for path in (pages.ROOT / "docs/guides").rglob("*.md"))
-COMMANDS, OTHERS = {"sh", "console"}, {"hcl", "json", "promql", "text", "yaml"}
+COMMANDS, OTHERS = {"sh", "console"}, {"hcl", "json", "lua", "promql", "text", "yaml"}
 #: Pages whose tests do not take single blocks, with the reason.
 EXCEPTIONS = {
     "docs/guides/first-steps.md": "test_first_steps.py runs all its blocks in their order",
