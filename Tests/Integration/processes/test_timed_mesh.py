@@ -8,6 +8,7 @@ Those beside a server and those beside a client agent are alike.
 
 import contextlib
 import functools
+import json
 import select
 import statistics
 import time
@@ -70,6 +71,18 @@ KINDS = [
 ]
 
 
+def for_new_connections(dump):
+    """The configuration without the filter chains that a listener keeps only for its open connections."""
+
+    def pruned(fields):
+        if "filter_chain_matcher" in fields:
+            chosen = json.dumps(fields["filter_chain_matcher"])
+            fields["filter_chains"] = [one for one in fields["filter_chains"] if json.dumps(one["name"]) in chosen]
+        return fields
+
+    return json.dumps(json.loads(dump.text, object_hook=pruned))
+
+
 def follow(envoys, text, what, *, is_there=True):
     """Returns the seconds until all these Envoys have the text, or no longer have it."""
     begun = time.monotonic()
@@ -77,7 +90,7 @@ def follow(envoys, text, what, *, is_there=True):
         own = text.replace("HOST", envoy.node.host)
         eventually(
             lambda envoy=envoy: envoy.admin("/config_dump"),
-            lambda dump, own=own: dump.ok and (own in dump.text) == is_there,
+            lambda dump, own=own: dump.ok and (own in for_new_connections(dump)) == is_there,
             what=f"{what}: {envoy.id} beside {envoy.node} {'has' if is_there else 'lacks'} {own}",
             seconds=LONGEST,
             pause=0.05,
