@@ -1,9 +1,13 @@
-# takes: 25 s
+# takes: 45 s
 # needs: envoy 1.38.2
 """Callers show a token of an identity provider. Sidecars beside an agent and a server check it, and an API gateway."""
 
+import base64
+import json
+from functools import partial
+
 import pytest
-from harness import eventually, free_port, request, stays
+from harness import Load, eventually, free_port, request, stays
 from identity_provider import IdentityProvider
 
 ENVOY_VERSION = "1.38.2"
@@ -96,3 +100,49 @@ def test_an_api_gateway_demands_a_token_only_where_a_rule_says_so(cluster, mesh,
     eventually(lambda: visit("/"), lambda answer: answer.ok)
     eventually(lambda: visit("/staff", admin), lambda answer: answer.ok)
     assert [visit("/staff", token).status for token in ("", provider.token("shop"), admin)] == [401, 403, 200]
+
+
+def test_the_first_demand_fails_no_valid_token_and_a_silent_provider_only_delays_it(cluster, mesh, provider):
+    cluster.expect("the keys for tokens are unknown")
+    mesh.allow("api", "api")
+    api, token = mesh.service("api", upstreams=["api"]), provider.token("shop")
+    api.reaches("api")
+    intentions = {"Kind": "service-intentions", "Name": "api", "Sources": [{"Name": "api", "Action": "allow"}]}
+    provider.delay = 0.5
+    with Load(lambda: api.call("api", headers=bearer(token))):
+        mesh.write({**intentions, "JWT": STAFF})
+        eventually(lambda: api.call("api").status == 401)
+    mesh.write(intentions)
+    api.reaches("api")
+    provider.delay = 60
+    mesh.write({**intentions, "JWT": STAFF})
+    eventually(lambda: api.call("api", headers=bearer(token)).status == 403)
+
+
+@pytest.mark.parametrize("headers", [("x-user", "x-user"), ("x-user", "x-partner")])
+def test_the_service_gets_only_the_payloads_of_valid_tokens(cluster, mesh, provider, headers):
+    keys = {"Local": {"JWKS": base64.b64encode(json.dumps(provider.keys).encode()).decode()}}
+    names = dict(zip(["one", "two"], headers, strict=True))
+    for name, header in names.items():
+        settings = {"Issuer": name, "JSONWebKeySet": keys, "Forwarding": {"HeaderName": header}}
+        mesh.write({"Kind": "jwt-provider", "Name": name, **settings})
+    either, port = {"Providers": [{"Name": name} for name in names]}, free_port()
+    rule = {"Filters": {"JWT": either}, "Services": [{"Name": "page"}]}
+    mesh.write(
+        {"Kind": "service-intentions", "Name": "api", "JWT": either, "Sources": [{"Name": "api", "Action": "allow"}]},
+        {"Kind": "api-gateway", "Name": "front", "Listeners": [{"Port": port, "Protocol": "http"}]},
+        {"Kind": "http-route", "Name": "page", "Parents": [{"Name": "front"}], "Rules": [rule]},
+    )
+    mesh.allow("front", "page")
+
+    def seen(call):
+        return json.dumps({name: call.headers[name] for name in (*headers, "Authorization") if name in call.headers})
+
+    api = mesh.service("api", upstreams=["api"], respond=seen)
+    mesh.service("page", respond=seen)
+    gateway = f"http://{mesh.gateway('api', 'front').node.host}:{port}/"
+    for name, header in names.items():
+        token = provider.token("shop", iss=name)
+        sent = bearer(token) | dict.fromkeys(headers, "claimed")
+        for call in (partial(api.call, "api", headers=sent), partial(request, gateway, headers=sent)):
+            assert eventually(call, lambda answer: answer.ok).json() == {header: token.split(".")[1]}

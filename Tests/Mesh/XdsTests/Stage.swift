@@ -244,6 +244,7 @@ final class Stage {
         case "leaf": self.obey(self.core.update(try MemoryCredentials().leaf(words[0]), of: words[0]))
         case "no-leaf": self.obey(self.core.leafNotLoaded(of: words[0], .noServers))
         case "keys": self.obey(self.core.keysLoaded(#"{"keys":[{"kid":"\#(words[0])"}]}"#, from: keys))
+        case "late-keys": self.obey(self.core.keysAreLate(from: keys))
         case "no-keys": self.obey(self.core.keysNotLoaded(from: keys, Failure(description: "no such file")))
         case "fetched", "not-fetched", "resume":
             guard let (reference, gateway) = self.fetch else { return false }

@@ -69,8 +69,14 @@ extension ProxyConfigurations {
 
     /// Passes an event when another datacenter has had its time to answer.
     func afterFarPatience(_ event: @escaping @Sendable (inout ProxyCore) -> [ProxyDirective]) -> Task<Void, Never> {
+        self.pass(after: .seconds(1), event)
+    }
+
+    private func pass(after delay: Duration, _ event: @escaping @Sendable (inout ProxyCore) -> [ProxyDirective])
+        -> Task<Void, Never>
+    {
         Task {
-            try? await Task.sleep(for: .seconds(1))
+            try? await Task.sleep(for: delay)
             self.pass(event)
         }
     }
@@ -170,6 +176,8 @@ extension ProxyConfigurations {
                 try? await Task.sleep(for: max(.milliseconds(100), took * 20))
             }
         case .tokenKeys(let source):
+            let timer: Task<Void, Never> = self.pass(after: .seconds(3)) { $0.keysAreLate(from: source) }
+            defer { timer.cancel() }
             do {
                 let keys: String = try await self.world.loadKeys(source)
                 self.pass { $0.keysLoaded(keys, from: source) }

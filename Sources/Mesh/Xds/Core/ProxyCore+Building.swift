@@ -40,6 +40,7 @@ extension ProxyCore {
         var snapshot = proxy.visibility.snapshot(facts) {
             ProxySnapshot(registration, reader, $0, after: proxy.snapshot)
         }
+        if self.awaitsKeys(of: snapshot, at: id) { return }
         if registration.kind == .sidecar, !snapshot.exports.isEmpty, self.peers.callees.insert(id).inserted {
             self.work.isUnsaved = true
         }

@@ -21,6 +21,8 @@ extension ProxyCore {
         var unclaimedKeys: Set<TokenProvider.Keys> = []
         /// The last pause of each key set that fails to load.
         var keyPauses: [TokenProvider.Keys: Duration] = [:]
+        /// The key sets that no proxy waits for any longer.
+        var lateKeys: Set<TokenProvider.Keys> = []
     }
 
     // MARK: - Roots and leaves
@@ -130,6 +132,25 @@ extension ProxyCore {
     }
 
     // MARK: - Keys of issuers of tokens
+
+    /// Follows the keys that a new snapshot needs. Returns true if the proxy must wait for a first load: without those keys, it
+    /// would refuse valid tokens.
+    mutating func awaitsKeys(of snapshot: ProxySnapshot, at id: String) -> Bool {
+        if self.proxies[id]?.wantedKeys != snapshot.followedKeys {
+            self.proxies[id]?.wantedKeys = snapshot.followedKeys
+            self.updateNeeds(of: id)
+        }
+        return snapshot.issuers.filter(\.keys.isEmpty).compactMap(\.followedKeys).contains {
+            self.secrets.tokenKeys[$0] == nil && !self.secrets.lateKeys.contains($0)
+        }
+    }
+
+    /// Ends the wait for a slow source. The snapshots that wait may contain a deny.
+    public mutating func keysAreLate(from source: TokenProvider.Keys) -> [ProxyDirective] {
+        guard self.secrets.tokenKeys[source] == nil, self.secrets.lateKeys.insert(source).inserted else { return [] }
+        self.work.outdated.formUnion(self.needs.users(of: .source(.tokenKeys(source))))
+        return self.finish()
+    }
 
     public mutating func keysLoaded(_ keys: String, from source: TokenProvider.Keys) -> [ProxyDirective] {
         if self.secrets.keyPauses.removeValue(forKey: source) != nil {

@@ -99,12 +99,14 @@ public struct ProxyCore: Sendable {
         /// The public names of the streams' tokens.
         var accessors: Set<String> { Set(self.callers.values.map(\.accessor)) }
         var queries: [QueryCall] = []
+        /// The `followedKeys` of the newest snapshot. That snapshot may still wait for them.
+        var wantedKeys: [TokenProvider.Keys] = []
 
         var needs: [Need] {
             var sources: [ProxySource] = [.leaf(self.registration.service), .directory]
             if self.needsOverview { sources.append(.overview) }
             sources += (self.snapshot?.represented ?? []).sorted().map(ProxySource.leaf)
-            sources += (self.snapshot?.followedKeys ?? []).map(ProxySource.tokenKeys)
+            sources += ((self.snapshot?.followedKeys ?? []) + self.wantedKeys).map(ProxySource.tokenKeys)
             sources += self.queries.map(ProxySource.query)
             var needs: [Need] = sources.map(Need.source) + self.clusters.keys.sorted().map(Need.cluster)
             needs += (self.snapshot?.gatewayCertificates ?? []).map(Need.certificate)
@@ -190,6 +192,7 @@ public struct ProxyCore: Sendable {
         case .overview: (self.catalog.overview, self.problems.views[.services]) = (nil, nil)
         case .tokenKeys(let keys):
             (self.secrets.tokenKeys[keys], self.secrets.keyPauses[keys]) = (nil, nil)
+            self.secrets.lateKeys.remove(keys)
             self.clear(.tokenKeys(keys))
         }
     }

@@ -1,6 +1,7 @@
 import EnvoyProtocol
 import MeshPolicy
 import SwiftProtobuf
+import Units
 
 // Tokens of requests. One filter checks them and remembers what is in valid ones. The filter for access comes after it and
 // decides by that (`RequestTest`). Both are there even if no rule needs a token, so that new rules and keys apply to open connections.
@@ -10,25 +11,22 @@ public struct TokenIssuer: Sendable, Equatable {
     public var provider: TokenProvider
     /// A JSON Web Key Set. Empty while it is unknown; then no token is valid.
     public var keys: String
+
+    /// Nil if the keys are in the config entry.
+    var followedKeys: TokenProvider.Keys? { if case .written = self.provider.keys { nil } else { self.provider.keys } }
 }
 
 extension ProxySnapshot {
     /// Where the keys of the issuers come from, apart from those that are in a config entry.
-    var followedKeys: [TokenProvider.Keys] {
-        self.issuers.map(\.provider.keys).filter { if case .written = $0 { false } else { true } }
-    }
+    var followedKeys: [TokenProvider.Keys] { self.issuers.compactMap(\.followedKeys) }
 
     /// The filter for the tokens that the rules of a destination need.
     func tokenFilter(_ rules: DestinationRules, route: String, _ set: inout ResourceSet) throws -> EnvoyHttpFilter {
         let issuers = self.usableIssuers(rules.tokenProviders)
-        let names = issuers.map(\.provider.name)
-        // Without its token, a request gets an answer that says so.
-        let demanded = rules.token.map { token in names.filter { token.names.contains($0) } } ?? []
-        let others = demanded.count == 1 ? names.filter { $0 != demanded[0] } : names
         var rule = EnvoyRequirementRule()
         rule.match.prefix = "/"
-        rule.requires = .all(
-            (demanded.isEmpty ? [] : [.any(demanded.map { .provider($0) })]) + others.map { .optional($0) })
+        // Without its token, a request gets an answer that says so.
+        rule.requires = .verifying(issuers.map(\.provider), demanding: rules.token?.names ?? [])
         var filter = EnvoyJwtAuthentication(issuers)
         if !issuers.isEmpty { filter.rules = [rule] }
         return try filter.discovered(route: route, &set)
@@ -42,10 +40,10 @@ extension ProxySnapshot {
         let issuers = self.usableIssuers(Set(tokens.flatMap(\.names)))
         var filter = EnvoyJwtAuthentication(issuers)
         for token in tokens {
-            let names = self.usableNames(token)
-            if !names.isEmpty {
-                filter.requirementMap[token.requirementName(names)] = .any(names.map { .provider($0) })
-            }
+            let providers: [TokenProvider] = self.usableIssuers(Set(token.names)).map(\.provider)
+            if providers.isEmpty { continue }
+            let names: [String] = providers.map(\.name)
+            filter.requirementMap[token.requirementName(names)] = .verifying(providers, demanding: names)
         }
         return [try filter.discovered(route: route, &set), access]
     }
@@ -75,6 +73,16 @@ extension TokenRequirement {
     fileprivate var names: [String] { self.providers.map(\.name) }
 
     fileprivate func requirementName(_ names: [String]) -> String { names.joined(separator: " or ") }
+}
+
+// Envoy removes a provider's payload header each time that it tries the provider. Beside other providers, the header would get
+// lost, or keep a value from the caller. So one step sets the header and keeps the token, and later steps only verify.
+// The names of entries are in lower case, so these names are free.
+extension TokenProvider {
+    fileprivate var headerStep: String { "\(self.name) HEADER" }
+    fileprivate var claimsStep: String { self.payloadHeader.isEmpty ? self.name : "\(self.name) CLAIMS" }
+
+    fileprivate static func isStep(_ name: String) -> Bool { name != name.asciiLowercased }
 }
 
 extension EnvoyHttpFilter {
@@ -107,7 +115,15 @@ extension EnvoyJwtAuthentication {
 
     fileprivate init(_ issuers: [TokenIssuer]) {
         self.init()
-        for issuer in issuers { self.providers[issuer.provider.name] = EnvoyJwtProvider(issuer) }
+        for issuer in issuers {
+            let whole = EnvoyJwtProvider(issuer)
+            self.providers[issuer.provider.name] = whole
+            guard issuers.count > 1, !issuer.provider.payloadHeader.isEmpty else { continue }
+            var (header, claims): (EnvoyJwtProvider, EnvoyJwtProvider) = (whole, whole)
+            (header.forward, header.payloadInMetadata, claims.forwardPayloadHeader) = (true, "", "")
+            self.providers[issuer.provider.headerStep] = header
+            self.providers[issuer.provider.claimsStep] = claims
+        }
     }
 }
 
@@ -120,12 +136,15 @@ extension EncodedResource {
         }
         let old: EnvoyJwtAuthentication = try settings(earlier)
         var both: EnvoyJwtAuthentication = try settings(self)
-        let leaving: [String] = old.providers.keys.filter { both.providers[$0] == nil }.sorted()
+        let leaving: [String] = old.providers.keys.filter { both.providers[$0] == nil && !TokenProvider.isStep($0) }
+            .sorted()
         both.providers.merge(old.providers) { new, _ in new }
         both.requirementMap.merge(old.requirementMap) { new, _ in new }
         if var rule = old.rules.first, !leaving.isEmpty {
-            let others: [EnvoyJwtRequirement] = leaving.map { EnvoyJwtRequirement.optional($0) }
-            rule.requires = .all(both.rules.map(\.requires) + others)
+            let others: [EnvoyJwtRequirement] = leaving.map { EnvoyJwtRequirement.optional([$0]) }
+            // The new providers may use the same token and the same payload header, so they come last.
+            for name in leaving { both.providers[name]?.forward = true }
+            rule.requires = .all(others + both.rules.map(\.requires))
             both.rules = [rule]
         }
         var result: EncodedResource = try .filter(self.name, both)
@@ -161,6 +180,21 @@ extension EnvoyJwtProvider {
 }
 
 extension EnvoyJwtRequirement {
+    /// Verifies the tokens of all providers.
+    /// - Parameter demanding: a request needs a valid token of one of these, unless none of them is among the providers.
+    fileprivate static func verifying(_ providers: [TokenProvider], demanding: [String]) -> EnvoyJwtRequirement {
+        if providers.count == 1, let name = providers.first?.name {
+            return demanding.contains(name) ? .provider(name) : .optional([name])
+        }
+        let byHeader: [String: [TokenProvider]] = Dictionary(grouping: providers, by: \.payloadHeader.asciiLowercased)
+        var steps: [EnvoyJwtRequirement] = byHeader.filter { !$0.key.isEmpty }.sorted { $0.key < $1.key }
+            .map { .optional($0.value.reversed().map(\.headerStep)) }
+        let demanded: [String] = providers.filter { demanding.contains($0.name) }.map(\.claimsStep)
+        if !demanded.isEmpty { steps.append(.any(demanded.map { .provider($0) })) }
+        // Envoy stops at the first valid token of a list.
+        return .all(steps + providers.map(\.claimsStep).filter { demanded != [$0] }.map { .optional([$0]) })
+    }
+
     fileprivate static func provider(_ name: String) -> EnvoyJwtRequirement {
         var requirement = EnvoyJwtRequirement()
         requirement.providerName = name
@@ -168,10 +202,10 @@ extension EnvoyJwtRequirement {
     }
 
     /// Checks a token if there is one, and lets the request go on in any case.
-    fileprivate static func optional(_ name: String) -> EnvoyJwtRequirement {
+    fileprivate static func optional(_ names: [String]) -> EnvoyJwtRequirement {
         var nothing = EnvoyJwtRequirement()
         nothing.allowMissingOrFailed = .init()
-        return .any([.provider(name), nothing])
+        return .any(names.map { .provider($0) } + [nothing])
     }
 
     /// Envoy refuses lists with a single element.

@@ -89,6 +89,8 @@ class IdentityProvider(Server):
 
     def __init__(self, folder: pathlib.Path) -> None:
         self.clock = 0.0
+        #: The seconds for which a request for the keys waits.
+        self.delay = 0.0
         # What the provider tells only at its userinfo address.
         self.groups = {"ada": ["operators", "mathematicians"]}
         self.requests: list[str] = []
@@ -190,6 +192,7 @@ class Pages(BaseHTTPRequestHandler):
         if path == "/.well-known/openid-configuration":
             self.tell(200, self.provider.discovery())
         elif path == "/keys":
+            time.sleep(self.provider.delay)
             self.tell(200, self.provider.keys)
         elif path == "/userinfo":
             name = self.provider.users.get((self.headers["Authorization"] or "").removeprefix("Bearer "))

@@ -12,11 +12,11 @@ from typing import NamedTuple
 
 from harness import Connection
 
-from . import fields, model
+from . import model
 from .deployment import Deployment
 from .guards import allows
 from .matching import normalized
-from .world import DENIED, INSTANCES, TCP_PORTS, TOKENS, UPSTREAMS, Call, Entries, Outcome, at, entry
+from .world import DENIED, INSTANCES, TCP_PORTS, UPSTREAMS, Call, Entries, Outcome, entry
 
 #: A way with this share is missed by so many calls once in 10^10 times.
 LARGE_SHARE, MOST_CALLS = 0.25, 80
@@ -47,29 +47,11 @@ def describe(seen: object, wanted: Sequence[object]) -> str:
     return "\n".join([f"seen:  {seen}", *(f"model: {one}" for one in wanted[:4])])
 
 
-def comparable(entries: Entries, outcome: Outcome) -> Outcome:
-    # known-limitations.md: with several providers, the header with the payload can be missing.
-    if "payload of" not in str(outcome):
-        return outcome
-    blocks = (pair for (kind, _), one in entries.items() for pair in fields.blocks(one, kind))
-    if len({block["Name"] for path, block in blocks if path.endswith(".Providers")}) < 2:
-        return outcome
-    arrivals = (
-        one._replace(headers=tuple(line for line in one.headers if not line[1].startswith("payload of")))
-        for one in outcome.arrivals
-    )
-    return outcome._replace(arrivals=tuple(arrivals))
-
-
 def envoys(real: Deployment, call: Call) -> Difference | None:
-    ways = [
-        model.Way(share, {comparable(real.entries, one) for one in outcomes})
-        for share, outcomes in model.predict(real.entries, call)
-    ]
+    ways = model.predict(real.entries, call)
     wanted = sorted({outcome for way in ways for outcome in way.outcomes})
     for _ in range(MOST_CALLS):
         seen, text = real.observe(call)
-        seen = comparable(real.entries, seen)
         for name, aspect in ASPECTS.items():
             if aspect(seen) not in map(aspect, wanted):
                 return Difference(f"wrong {name}, with {seen.status}", call, describe(f"{seen} {text}", wanted))
@@ -149,16 +131,9 @@ def lasting(check: Check, real: Deployment, call: Call, seconds: float) -> Diffe
 
 def known_refusals(before: Entries, after: Entries, call: Call) -> set[int]:
     """The statuses with which an allowed call may fail. Each needs a line in the manual."""
-    kinds = {key[0] for key in before | after if before.get(key) != after.get(key)}
-    known: set[int] = set()
-    # known-limitations.md: an agent fetches keys only when a proxy needs them.
-    if kinds & {"jwt-provider", "service-intentions", "api-gateway", "http-route"}:
-        signers = [entry(after, "jwt-provider", signer) for name, (signer, _) in TOKENS.items() if name in str(call)]
-        known |= {DENIED for one in signers if not at(one, "JSONWebKeySet", "Local", "JWKS")}
     # mesh-details.md: an open connection keeps its normalization.
-    if "mesh" in kinds and ("//" in call.path or "%2F" in call.path):
-        known.add(421)
-    return known
+    changes_mesh = entry(before, "mesh", "mesh") != entry(after, "mesh", "mesh")
+    return {421} if changes_mesh and ("//" in call.path or "%2F" in call.path) else set()
 
 
 def broken_promise(call: Call, seen: Outcome, wanted: set[Outcome], known: set[int]) -> str:
