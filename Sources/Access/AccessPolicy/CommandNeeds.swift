@@ -156,9 +156,9 @@ struct CommandNeeds {
     }
 
     /// Mesh gateways of all names share the calls of other services. So a further name needs more than its own permission, unless
-    /// the name itself says what that permission was granted for.
+    /// the name itself says what that permission was granted for. A permission for a prefix covers any ending.
     private mutating func joinMeshGateways(as name: String) {
-        if name.contains(ServiceInstance.meshGatewayKind) { return }
+        if name.hasPrefix(ServiceInstance.meshGatewayKind) { return }
         let present: [String] = self.registry.meshGateways().map(\.service.name.asciiLowercased)
         guard let first = present.min(), !present.contains(name) else { return }
         self.needs.append(Need(question: .write(.mesh), otherwise: .write(.service, first)))

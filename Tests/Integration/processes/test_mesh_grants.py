@@ -16,11 +16,22 @@ def listener(*filters, **fields):
     return json.dumps({"filter_chains": [{"filters": [typed(kind, http_filters=filters, **fields)]}]})
 
 
+def with_tls(**fields):
+    kind = "envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext"
+    return json.dumps({"name": "collector", "transport_socket": typed(kind, common_tls_context=fields)})
+
+
 LUA, LISTENERS = typed("envoy.extensions.filters.http.lua.v3.Lua"), "envoy_extra_static_listeners_json"
 CODE = [
     {LISTENERS: listener(LUA)},
     {LISTENERS.upper(): listener(LUA).replace("@", "\\u0040").replace("lua", "\\u006cua")},
     {LISTENERS: listener(LUA) + ","},
+    {LISTENERS: listener(LUA).replace("type.googleapis.com", "a\\u0600")},
+    {LISTENERS: listener(local_reply_config={"mappers": [{"body": {"filename": "token"}}]})},
+    {LISTENERS: listener(local_reply_config={"mappers": [{"body": {"environmentVariable": "TOKEN"}}]})},
+    {LISTENERS: listener(local_reply_config={"body_format": {"json_format": {"a": ["\u0600%ENVIRONMENT(TOKEN)%"]}}})},
+    {LISTENERS: listener(tracing={"custom_tags": [{"tag": "a", "environment": {"name": "TOKEN"}}]})},
+    {"envoy_extra_static_clusters_json": with_tls(key_log={"path": "keys"})},
     {LISTENERS: listener(typed("xds.type.v3.TypedStruct"))},
     {LISTENERS: listener({"name": "a", "configDiscovery": {"configSource": {"path": "/a"}}})},
     {LISTENERS: listener(access_log=[typed("envoy.extensions.access_loggers.file.v3.FileAccessLog")])},
@@ -29,6 +40,7 @@ CODE = [
     {"envoy_tracing_json": json.dumps({"http": typed("envoy.extensions.tracers.dynamic_modules.v3.Tracer")})},
 ]
 HARMLESS = [
+    {"envoy_extra_static_clusters_json": with_tls(validation_context={"trusted_ca": {"filename": "ca.pem"}})},
     {LISTENERS: listener(typed("envoy.extensions.filters.http.router.v3.Router"))},
     {"envoy_extra_static_clusters_json": json.dumps({"name": "evaluation", "type": "STRICT_DNS"})},
     {"envoy_extra_stats_sinks_json": json.dumps(typed("envoy.config.metrics.v3.StatsdSink"))},
@@ -72,6 +84,7 @@ def test_a_service_does_not_join_the_mesh_gateways_of_another_name(cluster, regi
 
     assert joins("border")
     assert not joins("web") and cluster.agent().get("/v1/catalog/service/web") == []
+    assert not joins("web-mesh-gateway", cluster.token('service_prefix "web" { policy = "write" }'))
     assert joins("mesh-gateway-east") and joins("border", port=10)
     assert joins("edge", cluster.service_token("edge", "border"))
     assert joins("exit", cluster.token('mesh = "write"\nservice "exit" { policy = "write" }'))
