@@ -98,6 +98,18 @@ def test_doctor_names_a_prefix_that_takes_some_requests_of_a_rule_with_a_token(m
     eventually(lambda: "demands a JWT" not in report_on(mesh))
 
 
+def test_a_rule_without_a_token_passes_a_guarded_one_only_as_in_consul(mesh, visit, warnings):
+    def rules(guarded, other):
+        return {"Matches": [guarded], "Filters": {"JWT": JWT}, "Services": SHOP}, {"Matches": [other], "Services": SHOP}
+
+    everything, admin = path("prefix", "/"), header("exact", Value="admin")
+    assert "stays behind Rules[0]" in warnings(route("a", *rules(everything, admin)))
+    assert "stays behind Rules[0]" in warnings(route("b", *rules(header("present"), admin)))
+    assert "stays behind" not in warnings(route("c", *rules(everything, path("regex", "/open/.*"))))
+    eventually(lambda: visit("c", "/open/a", "admin").ok)
+    assert [visit(host, "/a", "admin").status for host in "abc"] == [403] * 3
+
+
 def test_each_service_of_a_rule_has_its_weight_and_its_rewrite(mesh, visit):
     weights = {"/off": 0, "/a": 20_000, "/b": 20_000, "/c": 60_000}
     services = [{**SHOP[0], "Weight": weights[to], "Filters": {"URLRewrite": {"Path": to}}} for to in weights]
@@ -134,6 +146,8 @@ def test_a_write_names_only_the_rules_that_get_no_request(warnings):
 def test_a_write_warns_of_empty_unknown_fields_and_of_retries_that_are_off(warnings):
     assert '"TLS" has no effect' in warnings({"Kind": "api-gateway", "Name": "front", "TLS": {"Enabled": False}})
     retries = {"RetryFilter": {"NumRetries": 0, "RetryOn": ["5xx"]}}
-    assert "NumRetries is 0" in warnings(route("a", {"Filters": retries, "Services": SHOP}))
+    assert "0 counts as not set" in warnings(route("a", {"Filters": retries, "Services": SHOP}))
+    router = {"Kind": "service-router", "Name": "cart", "Routes": [{"Destination": retries["RetryFilter"]}]}
+    assert "NumRetries is 0" in warnings(router)
     assert not warnings({"Kind": "service-defaults", "Name": "shop", "Protocol": "http"})
     assert "Protocol" in warnings({"Kind": "service-defaults", "Name": "shop", "Protocol": "tcp"})

@@ -32,9 +32,13 @@ extension EnvoyExtension {
         return "denies all calls: no route of the gateway leads to its Target.Service. Add one, or use Target.URI"
     }
 
-    fileprivate func warning(isHTTP: Bool) -> String? {
+    var waitsForBodies: Bool {
         let script: String = self.arguments["Script"]?.text ?? ""
-        if self.isRequired, script.contains("bodyChunks") || script.contains(":trailers") {
+        return self.isRequired && (script.contains("bodyChunks") || script.contains(":trailers"))
+    }
+
+    fileprivate func warning(isHTTP: Bool) -> String? {
+        if self.waitsForBodies {
             return "is Required, so bodyChunks() and trailers() wait for the whole body: streams and large bodies fail"
         }
         let seesOnlyHTTP: Bool = isHTTP && self.isInbound && self.proxyType == Self.sidecar

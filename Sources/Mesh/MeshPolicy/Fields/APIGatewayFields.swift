@@ -231,7 +231,9 @@ extension UnusedSettings {
         }
         for (place, rule) in fields.list("Rules").enumerated() {
             let (path, services) = ("Rules[\(place)].", rule.list("Services"))
-            self.retries(rule.object("Filters").object("RetryFilter"), at: path + "Filters.RetryFilter.")
+            self.note(
+                rule.object("Filters").object("RetryFilter").hasZeroRetries, path + "Filters.RetryFilter.NumRetries",
+                "0 counts as not set. Remove RetryOn and RetryOnStatusCodes to turn these retries off")
             if services.count == 1, services[0].object("Filters").has("URLRewrite") {
                 self.note(
                     ["URLRewrite"], of: rule.object("Filters"), at: path + "Filters.", "that of the service counts")

@@ -16,6 +16,11 @@ struct RuleOrder {
         func undercuts(_ other: Item) -> Bool {
             other.demandsToken && !self.demandsToken && self.lengths.lexicographicallyPrecedes(other.lengths)
         }
+
+        /// True if this one would admit requests without a token, and Consul does not prefer it to the other.
+        func mustFollow(_ other: Item) -> Bool {
+            other.demandsToken && !self.demandsToken && !other.lengths.lexicographicallyPrecedes(self.lengths)
+        }
     }
 
     private var comparison = RequestComparison(steps: 10_000_000)
@@ -70,7 +75,12 @@ struct RuleOrder {
             end = wider
         }
         let cover: [Int] = self.comparison.cover(of: item.requests, among: items[..<end].lazy.map(\.requests))
-        if let wider = cover.first(where: { !self.comparison.covers(item.requests, items[$0].requests) }) {
+        let wider: Int? = cover.first { !self.comparison.covers(item.requests, items[$0].requests) }
+        if let guarding = items[(wider ?? end)...].first(where: { self.keepsBack(item, $0) }) {
+            self.note(.unused, item, "has no effect: it demands no JWT, and so stays behind", guarding)
+            return items.append(item)
+        }
+        if let wider {
             let last: Int = end
             end = wider
             for place in wider..<last where self.comparison.covers(item.requests, items[place].requests) {
@@ -86,6 +96,12 @@ struct RuleOrder {
         }
         if end < items.count { self.note(.changed, item, "now comes before", items[end]) }
         items.insert(item, at: end)
+    }
+
+    private mutating func keepsBack(_ item: Item, _ other: Item) -> Bool {
+        guard item.mustFollow(other), !self.comparison.covers(item.requests, other.requests) else { return false }
+        return self.comparison.covers(other.requests, item.requests)
+            || self.comparison.overlaps(other.requests, item.requests)
     }
 
     /// A narrower rule without a token is an intended exception. One that only overlaps may be an oversight.

@@ -2,7 +2,7 @@ import HCL
 import Pattern
 import Registry
 
-/// What an operator should know about a rule of a gateway, a route of a router, or a permission.
+/// A note for operators about a rule of a gateway, a route of a router, a permission, or a service's defaults.
 public struct RuleRemark: Sendable, Hashable, Codable {
     public enum Topic: String, Sendable, Codable {
         /// It never applies.
@@ -34,7 +34,7 @@ extension Registry {
     /// About all stored entries, each remark once. An entry of a service has at most 32 of each topic.
     public var ruleRemarks: [RuleRemark] {
         var all: [RuleRemark] = []
-        for kind in [ConfigEntry.Kind.serviceIntentions, .serviceRouter, .httpRoute] {
+        for kind in [ConfigEntry.Kind.serviceIntentions, .serviceRouter, .httpRoute, .serviceDefaults, .proxyDefaults] {
             for document in self.documents(kind.rawValue).value {
                 guard let entry = ConfigEntry(document) else { continue }
                 let own: [RuleRemark] = DecodedDocuments.value(of: [document]) { entry.ruleRemarks }
@@ -110,6 +110,12 @@ extension ConfigEntry {
 
     private var changedRules: [String] {
         var found: [String] = []
+        if self.fields.object("Expose").flag("Checks") {
+            found.append("Expose.Checks now opens a port of the sidecar for each HTTP or gRPC check")
+        }
+        for (place, one) in EnvoyExtension.all(in: self.fields).enumerated() where one.waitsForBodies {
+            found.append("EnvoyExtensions[\(place)] is Required, so it now waits for the whole body of a stream")
+        }
         for (place, route) in RouterEntry(self.fields).routes.enumerated() {
             for header in route.match.headers where header.isInverted && header.value != .present {
                 found.append("Routes[\(place)] no longer takes requests without the header \(quote(header.name))")
@@ -144,19 +150,17 @@ extension EntryFields {
     /// The zeros of a router or an `http-route` that differ from a missing value.
     fileprivate var decisiveZeros: [String] {
         var found: [String] = []
-        for (place, route) in self.list("Routes").enumerated() where route.object("Destination").turnsRetriesOff {
+        for (place, route) in self.list("Routes").enumerated() where route.object("Destination").hasZeroRetries {
             found.append("NumRetries = 0 in Routes[\(place)]")
         }
         for (place, rule) in self.list("Rules").enumerated() {
-            if rule.object("Filters").object("RetryFilter").turnsRetriesOff {
-                found.append("NumRetries = 0 in Rules[\(place)]")
-            }
             if rule.list("Services").weights.contains(0) { found.append("Weight = 0 in Rules[\(place)]") }
         }
         return found
     }
 
-    private var turnsRetriesOff: Bool {
+    /// True if `NumRetries` is 0 although some responses ask for a retry.
+    var hasZeroRetries: Bool {
         self.integerOrZero("NumRetries") == 0
             && !(self.texts("RetryOn").isEmpty && self.integers("RetryOnStatusCodes").isEmpty)
     }

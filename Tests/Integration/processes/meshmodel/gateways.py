@@ -104,6 +104,19 @@ def reach(text: str) -> Reach:
     return Reach({p for p in SAMPLE_PATHS if path_matches(http, p)}, {c for c in SAMPLE_CALLS if matches(rest, c)})
 
 
+def keeps_back(earlier: Choice, choice: Choice) -> bool:
+    """A rule without a JWT passes one that demands it only if Consul's order says so."""
+
+    def lengths(http: Block) -> list[int]:
+        path = http.get("PathExact") or http.get("PathPrefix") or http.get("PathRegex") or ""
+        return [len(path), len(http["Header"]), len(http["QueryParam"])]
+
+    own, other = reach(json.dumps(choice.http)), reach(json.dumps(earlier.http))
+    methods = {one.method for one in own.calls} & {one.method for one in other.calls}
+    overlaps = bool(methods and own.paths & other.paths) and not own.covers(other)
+    return overlaps and bool(earlier.demand) and not choice.demand and lengths(choice.http) <= lengths(earlier.http)
+
+
 def ordered(choices: list[Choice]) -> list[Choice]:
     # Differs: order of a gateway's rules
     done: list[tuple[Reach, Choice]] = []
@@ -111,7 +124,7 @@ def ordered(choices: list[Choice]) -> list[Choice]:
         own = reach(json.dumps(choice.http))
         wider = (place for place, (other, _) in enumerate(done) if other.covers(own) and other != own)
         place = next(wider, len(done))
-        earlier = done[:place]
+        earlier, before = done[:place], list(done)
         rivals = [other for other, _ in earlier if other.calls >= own.calls and other.paths & own.paths]
         if own not in rivals and own.paths <= {path for other in rivals for path in other.paths}:
             place = next(
@@ -119,6 +132,8 @@ def ordered(choices: list[Choice]) -> list[Choice]:
             )
             done[place : len(earlier)] = sorted(earlier[place:], key=lambda pair: not own.covers(pair[0]))
             place += sum(own.covers(other) for other, _ in earlier[place:])
+        if any(keeps_back(other, choice) for _, other in done[place:]):
+            done, place = before, len(done)
         done.insert(place, (own, choice))
     return [choice for _, choice in done]
 

@@ -118,7 +118,9 @@ def route_of_rule(entries: Entries, http: Block, rule: Block) -> Route:
         request = *at(rule, "Filters", "Headers"), *at(one, "Filters", "Headers")
         response = *at(one, "ResponseFilters", "Headers"), *at(rule, "ResponseFilters", "Headers")
         legs += split(entries, Leg(weight / sum(weights), one["Name"], "", path, request, response))
-    return Route(http, at(rule, "Filters", "RetryFilter"), legs)
+    # Differs: `NumRetries`
+    settings = {name: value for name, value in dict(at(rule, "Filters", "RetryFilter")).items() if value}
+    return Route(http, settings, legs)
 
 
 def retries(destination: Block, status: int) -> int:
