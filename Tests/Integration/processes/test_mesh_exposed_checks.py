@@ -125,6 +125,24 @@ def test_checks_reach_services_that_listen_only_on_loopback(mesh, agent, contain
     becomes(agent, "cart", "critical", "503")
 
 
+@pytest.mark.parametrize("mode", [{}, {"Mode": "transparent"}], ids=["direct", "transparent"])
+def test_a_first_guard_leaves_a_running_check_alone(mesh, agent, container, mode):
+    entry = {"Kind": "service-defaults", "Name": "shop", "Protocol": "http", **EXPOSED}
+    mesh.write(entry)
+    shop = container("shop")
+    shop.start(mode)
+    shop.add_check("shop", HTTP=f"http://{shop.host}:8080/health")
+    becomes(agent, "shop", "passing", "Output: shop")
+    script = 'function envoy_on_request(call) call:respond({[":status"] = "403"}, "no strangers") end'
+    guard = {"Name": "builtin/lua", "Required": True, "Arguments": {"Listener": "inbound", "Script": script}}
+    mesh.write({**entry, "EnvoyExtensions": [guard]})
+    with entering(shop.namespace):
+        eventually(lambda: "spare:" in (text := shop.envoy.config()) and text.count("no strangers") > 1)
+    asked = len(shop.workload.requests)
+    eventually(lambda: len(shop.workload.requests) > asked + 2)
+    assert agent.get("/v1/agent/checks")["shop"]["Status"] == "passing"
+
+
 def test_a_grpc_check_goes_through_the_sidecar_even_after_a_restart_of_the_agent(agent, container):
     shop, status = container("shop"), [SERVING]
     methods = {"Check": grpc.unary_unary_rpc_method_handler(lambda *_: status[-1])}

@@ -22,6 +22,8 @@ func isExtension(filter name: String) -> Bool {
 extension EnvoyHttpConnectionManager {
     /// Adds some before each of the first extensions, and after the last one. Chains with the same extensions share them.
     mutating func addSpareFilters(isOutbound: Bool) throws {
+        // A check would share the spares of the public listener, and so get its guards.
+        if self.statPrefix.hasPrefix(ExposedCheck.prefix) { return }
         let names: [String] = self.httpFilters.map(\.name)
         let own: [String] = names.filter(isExtension)
         let isInbound: Bool =
