@@ -7,9 +7,11 @@ import signal
 
 import advice
 import doctor
+import logins
 import pytest
 from datacenters import Datacenter, gauge, running
-from harness import Mesh, eventually
+from harness import Mesh, Token, eventually
+from workloads import Signer
 
 OLD = "may still enforce old intentions"
 NAMED = f"api-sidecar-proxy {OLD} for api"
@@ -113,6 +115,18 @@ def test_each_command_names_a_proxy_whose_token_is_deleted(cluster, mesh, owner,
     eventually(lambda: not check(owner).stderr and gauge(api.node, METRIC) is None)
 
 
+def test_a_proxy_whose_auth_method_is_deleted_is_named_and_serves(cluster, mesh, owner, folder):
+    signer, node = Signer(folder), cluster.agent(1)
+    config = {"JWTValidationPubKeys": [signer.pem], "BoundAudiences": ["consul.io"]}
+    logins.add_method(node, "jobs", "jwt", config, "api")
+    api = start(mesh, token=Token(logins.login(node, "jobs", signer.workload()).json()["SecretID"]))
+    node.delete("/v1/acl/auth-method/jobs")
+    eventually(lambda: not api.envoy.stream())
+    assert f"{NAMED}: its agent refuses it" in owner(*DENY).stderr
+    assert gauge(api.node, METRIC, proxy="api-sidecar-proxy") == 1
+    assert api.call("api").ok
+
+
 def test_a_module_that_hangs(mesh, owner, folder):
     api = start(mesh)
     (folder / "loop.wasm").write_bytes(HANGING)
@@ -163,14 +177,14 @@ def test_a_proxy_in_another_datacenter(envoy, folder):
 
 
 def test_a_guard_beyond_the_limit_of_extensions_denies(mesh):
-    mesh.cluster.expect("has room for 32")
+    mesh.cluster.expect("has room for 256")
     api = start(mesh)
     script = {"Name": "builtin/lua", "Arguments": {"Listener": "inbound", "Script": "function envoy_on_request() end"}}
     guard = {**script, "Required": True}
-    for extensions, status in [([script] * 32 + [guard], 403), ([guard] + [script] * 32, 200)]:
-        assert "only 32" in api.node.serai("config", "write", "-", stdin=extended(*extensions)).stderr
+    for extensions, status in [([script] * 256 + [guard], 403), ([guard] + [script] * 256, 200)]:
+        assert "only 256" in api.node.serai("config", "write", "-", stdin=extended(*extensions)).stderr
         eventually(lambda status=status: api.call("api").status == status)
-        assert "has room for 32 of its 33" in api.node.serai("connect", "status").stdout
-    assert "only 32" not in api.node.serai("config", "write", "-", stdin=extended(*[script] * 31, guard)).stderr
+        assert "has room for 256 of its 257" in api.node.serai("connect", "status").stdout
+    assert "only 256" not in api.node.serai("config", "write", "-", stdin=extended(*[script] * 255, guard)).stderr
     eventually(lambda: "has room" not in api.node.serai("connect", "status").stdout)
     api.reaches("api")

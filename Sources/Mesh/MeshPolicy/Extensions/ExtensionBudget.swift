@@ -3,7 +3,7 @@ import JSON
 /// Bounds the work for the extensions of one proxy. An agent configures its proxies in turn, so the others wait for that work.
 public enum ExtensionBudget {
     /// Both limits are for each direction.
-    fileprivate static let maxCount: Int = 32
+    fileprivate static let maxCount: Int = 256
     private static let maxWork: Int = 8_192
 
     /// The extensions that a proxy applies. The first that does not fit stays with a `problem`, and later ones are left out.
@@ -57,7 +57,7 @@ extension JSONValue {
 }
 
 extension ConfigEntry {
-    /// What the writer must know about the work that the entry's extensions cause.
+    /// The warnings about the work that the entry's extensions cause.
     public func extensionWarnings(after old: ConfigEntry?) -> [String] {
         let all: [EnvoyExtension] = EnvoyExtension.all(in: self.fields)
         let earlier: [EnvoyExtension] = old.map { EnvoyExtension.all(in: $0.fields) } ?? []
