@@ -68,6 +68,9 @@ private struct Trial {
     var story: [() -> String] = []
     /// With the whole state, a new stream does not say what the client has. Its first response removes the rest.
     var mayHaveGaps = false
+    /// The agent keeps running, so a new stream knows what the last one has left in doubt.
+    var keepsDoubts = false
+    var doubtfulReconnects = 0
 
     init(seed: UInt64, _ variant: AdsSession.Variant) {
         self.random = SeededGenerator(seed: seed)
@@ -102,7 +105,10 @@ private struct Trial {
     mutating func reconnect() throws {
         self.story.append { "reconnect" }
         self.mayHaveGaps = self.session.variant == .whole
+        let doubts = self.session.doubts
         self.session = AdsSession(self.session.variant)
+        if self.keepsDoubts { self.session.doubtsOfLastStream = doubts }
+        if !self.envoy.reportsTruly { self.doubtfulReconnects += 1 }
         self.responses = []
         self.envoy.connect()
         try self.step(.resources(self.set))
@@ -149,7 +155,9 @@ private struct Trial {
             }
             try self.publish()
             if Int.random(in: 0..<8, using: &self.random) == 0 { try self.step(.retry) }
-            if Int.random(in: 0..<16, using: &self.random) == 0, self.envoy.reportsTruly { try self.reconnect() }
+            if Int.random(in: 0..<16, using: &self.random) == 0, self.keepsDoubts || self.envoy.reportsTruly {
+                try self.reconnect()
+            }
             for _ in 0..<Int.random(in: 0...14, using: &self.random) where try self.advance() {
                 if let fault = self.fault { return fault }
             }
@@ -183,6 +191,20 @@ struct SessionPropertyTests {
             refusals += trial.envoy.refusalCount
         }
         #expect(withFlaws ? refusals > scaled(300) : refusals == 0)
+    }
+
+    @Test func aStreamThatBreaksAfterARefusalLeavesNoPartOfTheRefusedResponse() throws {
+        var reconnects = 0
+        for seed in scaled(seeds: UInt64(1)...400) {
+            var trial = Trial(seed: seed, .incremental)
+            trial.keepsDoubts = true
+            if let fault = try trial.run(withFlaws: true) {
+                Issue.record("seed \(seed): \(fault)\n\(trial.story.suffix(60).map { $0() }.joined(separator: "\n"))")
+                return
+            }
+            reconnects += trial.doubtfulReconnects
+        }
+        #expect(reconnects >= scaled(9))
     }
 
     /// Each of these rare courses has once shown a fault.

@@ -2,10 +2,10 @@
 // stream breaks stays in doubt on the next one.
 
 extension AdsSession {
-    typealias Doubts = [ResourceType: [String: [Held]]]
+    public typealias Doubts = [ResourceType: [String: [Held]]]
 
     /// The client may have refused the response in flight, too.
-    var doubts: Doubts {
+    public var doubts: Doubts {
         var all: Doubts = self.doubtsOfLastStream
         for kind in ResourceType.allCases {
             var doubts: [String: [Held]] = self[kind].doubts

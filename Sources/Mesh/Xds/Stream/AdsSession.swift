@@ -46,7 +46,7 @@ public struct AdsSession: Sendable {
     /// The drain filters of the chains whose extensions are moving between `SpareFilters`. A request could miss one.
     var unsettledChains: Set<String> = []
     var routesAwaitingFilters: Set<String> = []
-    var doubtsOfLastStream: Doubts = [:]
+    public var doubtsOfLastStream: Doubts = [:]
     /// By listener. True if the client has opened it without `SO_REUSEPORT`.
     var isExclusive: [String: Bool] = [:]
     /// The clusters that filters have called, with the number of `retry` inputs for which each must stay. Removing a cluster

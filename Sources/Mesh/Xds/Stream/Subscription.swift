@@ -30,7 +30,7 @@ extension AdsSession {
         var owesFirstAnswer = false
     }
 
-    struct Held: Sendable {
+    public struct Held: Sendable {
         var version: String
         /// Nil if the content of this version is unknown.
         var resource: EncodedResource?
