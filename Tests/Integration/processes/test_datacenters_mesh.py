@@ -6,7 +6,7 @@ import signal
 
 import pytest
 from datacenters import LINK_WARNINGS, Datacenter, running
-from harness import Mesh, eventually, free_port, request, stays
+from harness import Load, Mesh, eventually, free_port, request, stays
 
 FAR_API = {"DestinationName": "api", "Datacenter": "dc2"}
 
@@ -129,3 +129,19 @@ def test_a_silent_datacenter_keeps_its_endpoints_and_holds_up_nothing(meshes):
     )
     home.cluster.sees(far.cluster, "failing")
     stays(lambda: answers(webs, "api"), lambda found: found == {"api"})
+
+
+def test_a_failover_leaves_a_silent_datacenter_and_returns(meshes):
+    home, far = meshes
+    home.allow("web", "*")
+    home.write(resolver("api", Failover={"*": {"Targets": [{"Datacenter": "dc2"}, {"Service": "spare"}]}}))
+    far.service("api")
+    home.service("spare")
+    web = home.service("web", upstreams=["api"])
+    come_to([web], "api", "api")
+    # The sidecar there still responds, so only the agent can have moved the calls.
+    with Load(lambda: web.call("api")):
+        far.cluster.any_server().send(signal.SIGSTOP)
+        come_to([web], "api", "spare")
+        far.cluster.any_server().send(signal.SIGCONT)
+        come_to([web], "api", "api")

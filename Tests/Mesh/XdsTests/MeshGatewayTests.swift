@@ -137,6 +137,18 @@ import Xds
         }
     }
 
+    @Test(arguments: ["none", "remote", "local"])
+    func callsLeaveASilentDatacenterForALaterTargetInEachMode(mode: String) throws {
+        try self.play(
+            self.defaults(mode), self.resolver(#""Failover":{"*":{"Datacenters":["dc2","dc3"]}}"#), "open 1 p")
+        for (event, keepsSecond) in [
+            ("heard dc2", true), ("silent dc2", false), ("silent dc3", true), ("heard dc3", false), ("heard dc2", true),
+        ] {
+            try self.perform([event])
+            #expect(self.endpoints().count == 1 && self.endpoints()[0].contains("||") != keepsSecond, "\(event)")
+        }
+    }
+
     // MARK: - The gateway
 
     @Test func subsetsPortsAndDepartedServicesHaveChains() throws {

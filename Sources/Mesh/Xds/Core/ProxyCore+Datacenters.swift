@@ -65,6 +65,25 @@ extension ProxyCore {
         return topics.map { $0.at(datacenter) }
     }
 
+    /// The shell tells whether a datacenter is silent while the topic of its mesh gateways is followed, even if it has none.
+    /// Silence matters only if a later target could take over.
+    func contactTopics(of targets: [MeshCluster.Target]) -> [ViewTopic] {
+        guard targets.dropLast().contains(where: { self.farDatacenter(of: $0) != nil }) else { return [] }
+        return targets.compactMap(self.farDatacenter).filter(self.datacenters.contains).map {
+            ViewTopic.meshGateways.at($0)
+        }
+    }
+
+    func isSilent(_ target: MeshCluster.Target) -> Bool { self.catalog.silent.contains(target.service.datacenter) }
+
+    /// A silent datacenter may be gone. So it keeps its last endpoints only while no later target can take the calls.
+    func skipSilentTargets(in groups: inout [TargetEndpoints], _ targets: [MeshCluster.Target]) {
+        let last: Int? = groups.indices.last {
+            !self.isSilent(targets[$0]) && !(groups[$0].own.isEmpty && groups[$0].gateways.isEmpty)
+        }
+        for position in 0..<(last ?? 0) where self.isSilent(targets[position]) { groups[position] = ([], []) }
+    }
+
     func awaitsFarInstances(_ cluster: String) -> Bool {
         self.catalog.farTopics.of(cluster).contains { self.catalog.far[$0]?.instances == nil }
     }

@@ -151,8 +151,8 @@ extension ProxyCore {
                 names.formUnion(self.gateways(to: service))
             }
         }
-        self.setNames(
-            names.sorted(), far: targets.flatMap(self.farTopics) + targets.flatMap(self.gatewayTopics), of: cluster)
+        let far: [ViewTopic] = targets.flatMap(self.farTopics) + targets.flatMap(self.gatewayTopics)
+        self.setNames(names.sorted(), far: far + self.contactTopics(of: targets), of: cluster)
         self.refreshEndpoints(cluster)
     }
 
@@ -215,6 +215,7 @@ extension ProxyCore {
         }
         var groups = self.endpoints(of: destination, named: cluster, visibility, among: candidates)
         problems.formUnion(self.useMeshGateways(in: &groups, of: cluster, visibility))
+        self.skipSilentTargets(in: &groups, destination.targets)
         let leading: Int? = self.leadingTarget(among: destination.targets, groups)
         for position in groups.indices where position != leading { groups[position].gateways = [] }
         let lists = groups.map { $0.own + $0.gateways }
@@ -259,14 +260,11 @@ extension ProxyCore {
     }
 
     /// A cluster has one server name, and a gateway takes it for the service that is meant. Sidecars ignore it. So gateways
-    /// count only for the first target that needs a name. A silent datacenter may be gone, so its mesh gateways come last.
+    /// count only for the first target that needs a name.
     private func leadingTarget(among targets: [MeshCluster.Target], _ groups: [TargetEndpoints]) -> Int? {
-        let named: [Int] = groups.indices.filter {
+        groups.indices.first {
             !groups[$0].gateways.isEmpty || !groups[$0].own.isEmpty && targets[$0].externalName != nil
         }
-        return named.first {
-            targets[$0].gatewayMode == .direct || !self.catalog.silent.contains(targets[$0].service.datacenter)
-        } ?? named.first
     }
 
     /// The endpoints of each target. A target whose filter exceeds its budget has none.
@@ -341,6 +339,8 @@ extension ProxyCore {
         if position == before ?? 0 { return }
         details["target"] = destination.targets[position].service.service
         details["remote"] = self.farDatacenter(of: destination.targets[position])
+        let silent: MeshCluster.Target? = destination.targets[..<position].first(where: self.isSilent)
+        details["silent"] = silent?.service.datacenter
         let text =
             position == 0
             ? "a service has a healthy instance again: its traffic returns from the failover target"

@@ -64,7 +64,7 @@ extension ProxyCore {
         return target.gatewayMode == .local || target.relay == .datacenter ? [.meshGateways, far] : [far]
     }
 
-    /// A silent datacenter no longer confirms the rows of its mesh gateways.
+    /// A silent datacenter no longer confirms its rows.
     public mutating func update(isSilent: Bool, of datacenter: String) -> [ProxyDirective] {
         if isSilent == self.catalog.silent.contains(datacenter) { return [] }
         self.catalog.silent.formSymmetricDifference([datacenter])
