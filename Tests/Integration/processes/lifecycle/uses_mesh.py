@@ -47,6 +47,28 @@ def allowed_and_denied_call(site: Deployment) -> Check:
     return check
 
 
+@use("service-defaults")
+def required_script(site: Deployment) -> Check:
+    """The script guards the calls that run throughout, and its changes must fail none of them."""
+    rounds = itertools.count()
+
+    def guarding(path: str) -> list[Any]:
+        refusal = f"if call:headers():get(':path') == '{path}' then call:respond({{[':status'] = '418'}}, '') end"
+        arguments = {"Listener": "inbound", "Script": f"function envoy_on_request(call) {refusal} end"}
+        return [{"Name": "builtin/lua", "Required": True, "Arguments": arguments}]
+
+    site.mesh.write({"Kind": "service-defaults", "Name": "api", "EnvoyExtensions": guarding("/guarded")})
+
+    def check() -> None:
+        path = f"/guarded-{next(rounds)}"
+        site.web.reaches("api", path)
+        with editing(site, "service-defaults", "api") as entry:
+            entry["EnvoyExtensions"] = guarding(path)
+        comes_to(lambda: site.web.call("api", path), 418)
+
+    return check
+
+
 @use("connect-ca", "mesh")
 def new_certificate(site: Deployment) -> Check:
     """A sidecar trusts a certificate that was just signed, but only with TLS 1.3. No intention allows the call."""
