@@ -30,7 +30,7 @@ struct ArrivalHandlers: Sendable {
         return .bool(request, true)
     }
 
-    /// What this server was told by the nodes with proxies of `?destination`.
+    /// The reports that this server has from the nodes with proxies of `?destination`.
     func reports(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         guard request.isFromAgent else { throw APIError(403, "only agents can use this route") }
         let registry: Registry = try await api.view(.stale).registry

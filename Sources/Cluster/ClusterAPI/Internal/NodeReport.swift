@@ -2,7 +2,7 @@ import AccessPolicy
 import Protocol
 import Units
 
-/// What a node reports to a server.
+/// The report of a node to a server.
 public enum NodeReport: Sendable {
     case accessUses(AccessUseReport)
     /// The encoded calls between services.

@@ -6,11 +6,11 @@ import Protocol
 import Registry
 import Units
 
-// Which intentions the proxies of this node enforce. A proxy keeps serving without its stream, so this outlives streams.
+// The intentions that the proxies of this node enforce. A proxy keeps serving without its stream, so this outlives streams.
 
 extension ProxyConfigurations {
     struct Arrivals {
-        /// What each Envoy has last accepted, by proxy.
+        /// The intentions that each Envoy has last accepted, by proxy.
         var confirmed: [String: IntentionLedger.Confirmation] = [:]
         /// The outdated intentions of each proxy, with the time at which they were first seen to be so.
         var outdated: [String: IntentionLedger.Confirmation] = [:]

@@ -33,7 +33,7 @@ actor ProxyConfigurations {
     /// Executes prepared queries. Nil after `stop`, because the API refers to this actor.
     var api: LocalAPI?
     private(set) var streams: [UInt64: AdsStream] = [:]
-    /// What the last stream of a proxy has left in doubt.
+    /// The resources that the last stream of a proxy has left in doubt.
     private var doubts: [String: AdsSession.Doubts] = [:]
     var followers: [ProxySource: Task<Void, Never>] = [:]
     var tasks: [Task<Void, Never>] = []

@@ -37,7 +37,7 @@ enum DrainFilter {
     fileprivate static let draining: String =
         "if stream.drainConnectionUponCompletion then stream:drainConnectionUponCompletion() end"
 
-    /// What meets a demand of the chain's successor. Nil if no script can.
+    /// The statements that meet a demand of the chain's successor. Nil if no script can.
     static func statements(meeting demand: String) -> String? {
         switch String(demand.prefix { $0 != " " }) {
         case "sanitize": return #"request:headers():remove("x-forwarded-client-cert")"#

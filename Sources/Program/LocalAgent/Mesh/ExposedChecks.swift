@@ -4,7 +4,7 @@ import Protocol
 import Synchronization
 import Units
 
-/// What an HTTP or gRPC check without TLS asks its service.
+/// The request of an HTTP or gRPC check without TLS to its service.
 public struct CheckTarget: Sendable, Equatable {
     public let checkID: String
     let serviceID: String

@@ -50,7 +50,7 @@ public final class IntentionLedger: Sendable {
         public init(_ stamps: [String: String]) { (self.stamps, self.time) = (stamps, SystemClock.now()) }
     }
 
-    /// What a node has last told a server.
+    /// The last report of a node to a server.
     public struct Report: Sendable, Codable {
         public var proxies: [HeldIntentions]
         /// In nanoseconds.
