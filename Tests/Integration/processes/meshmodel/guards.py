@@ -94,7 +94,7 @@ def applies(http: Block, denies: bool, call: Call) -> bool:
         return any(text_matches(test, form) for form in forms) != inverts
 
     return (
-        any(path_matches(http, path) for path in (readings(call.path) if denies else [call.path]))
+        any(path_matches(http, path) for path in (readings(http, call.path) if denies else [call.path]))
         and matches({"Methods": http.get("Methods")}, call)
         and all(map(header_fits, at(http, "Header")))
     )

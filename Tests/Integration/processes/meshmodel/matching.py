@@ -51,10 +51,10 @@ def normalized(entries: Entries, call: Call) -> Call | None:
     return call.but(path=re.sub("/+", "/", path) if settings.get("MergeSlashes", True) else path)
 
 
-def readings(path: str) -> set[str]:
-    """What a service could take a path for."""
+def readings(http: Block, path: str) -> set[str]:
+    """The paths that a service could take this one for. As in Consul, an expression gets no added slash."""
     plain = re.sub("/+", "/", re.sub(";[^/]*", "", path.replace("%2F", "/"))).lower()
-    return {path, plain.rstrip("/"), plain.rstrip("/") + "/"}
+    return {path, plain.rstrip("/"), plain if http.get("PathRegex") else plain.rstrip("/") + "/"}
 
 
 def rewritten(http: Block, new: str, call: Call) -> Call:
