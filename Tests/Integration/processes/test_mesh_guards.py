@@ -267,6 +267,8 @@ def test_the_write_warns_of_a_guard_that_does_less_or_more(cluster, mesh):
     misplaced["Arguments"]["Config"]["Timeout"] = "2s"
     mesh.write(defaults())
     write_gateway(mesh)
+    mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": "bank"}, {"Name": "*"}]})
+    mesh.write({"Kind": "ingress-gateway", "Name": "entrance"})
     for entry, words in [
         (defaults(authz(9191, "GrpcService"), name="db", protocol="tcp"), "first bytes"),
         (defaults(authz(9191, "GrpcService")), ""),
@@ -274,6 +276,8 @@ def test_the_write_warns_of_a_guard_that_does_less_or_more(cluster, mesh):
         (defaults(authz(9191), name="edge"), "ProxyType api-gateway"),
         (defaults(authz("judge", **GATEWAY), name="edge"), "no route"),
         (defaults(authz("api", **GATEWAY), name="edge"), ""),
+        (defaults(authz(9191), name="bank"), "through a terminating gateway"),
+        (defaults(authz(9191), name="entrance"), "ingress gateway of this name"),
         (defaults(misplaced), "Use Target.Timeout"),
     ]:
         said = cluster.agent().serai("config", "write", "-", stdin=json.dumps(entry), check=False).stderr

@@ -14,8 +14,20 @@ extension Registry {
         let spoken: String = entry.fields.has("Protocol") ? entry.fields.text("Protocol") : inherited
         let isHTTP: Bool =
             entry.kind == .serviceDefaults && ServiceProtocol(rawValue: spoken.asciiLowercased)?.isHTTP == true
+        // These gateways run no filter.
+        var unguarded: String?
+        if entry.kind == .serviceDefaults, readsGateways, self.ingressGateway(entry.name).value != nil {
+            unguarded = "has no effect on the ingress gateway of this name: use an API gateway"
+        } else if entry.kind == .serviceDefaults,
+            entry.fields.has("Destination")
+                || readsGateways && !self.terminatingGateways(to: entry.name, isInMesh: true).value.isEmpty
+        {
+            unguarded = "has no effect on calls through a terminating gateway: use intentions, or guard the callers"
+        }
         return all.enumerated().compactMap { place, one -> String? in
-            let warning: String? = gateway.flatMap { one.warning(at: $0) } ?? one.warning(isHTTP: isHTTP)
+            let warning: String? =
+                gateway.flatMap { one.warning(at: $0) } ?? (one.isFilter ? unguarded : nil)
+                ?? one.warning(isHTTP: isHTTP)
             return warning.map { "EnvoyExtensions[\(place)] \($0)" }
         }
     }
