@@ -111,6 +111,7 @@ def test_checks_reach_services_that_listen_only_on_loopback(mesh, agent, contain
     assert not [kind for one in (shop, cart) for kind in one.envoy.stream()["Resources"] if kind["Refusals"]]
 
     assert request(f"http://{shop.host}:{port}/orders").status in (403, 404)
+    assert [request(f"http://{shop.host}:{port}/health/{rest}").ok for rest in ("", "a")] == [True, False]
     with entering(cart.namespace):
         assert request(f"http://{shop.host}:{port}/health").status == 403
 

@@ -38,6 +38,13 @@ extension ProxySnapshot {
             var route: EnvoyRouteConfiguration = try .init(name, to: name, timeout: .zero, idle: nil)
             route.virtualHosts[0].routes.removeFirst()
             route.virtualHosts[0].routes[0].match.path = check.target.path
+            // Many web frameworks redirect to the path with or without a final slash, and checks follow redirects.
+            let path: String = check.target.path
+            if !check.target.isGRPC, path != "/" {
+                var other: EnvoyRoute = route.virtualHosts[0].routes[0]
+                other.match.path = path.hasSuffix("/") ? String(path.dropLast()) : path + "/"
+                route.virtualHosts[0].routes.insert(other, at: 1)
+            }
             var policy: EnvoyPolicy = .init()
             policy.permissions = [EnvoyPermission.with { $0.any = true }]
             policy.principals = check.sources.map { source in
