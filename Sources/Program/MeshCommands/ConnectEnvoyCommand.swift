@@ -105,6 +105,12 @@ struct ConnectEnvoy: AsyncParsableCommand {
                 "\(proxy.id): \(address.text) is in use. Unless this is a hot restart, another proxy may respond "
                     + "there: give each its own ports for /ready and metrics")
         }
+        // Envoy replaces such a socket. Only this process can tell whether the path means the same file as for another proxy.
+        for path in proxy.Proxy?.upstreams.map(\.localBindSocketPath) ?? [] where await isListening(atSocket: path) {
+            Output.error(
+                "\(proxy.id): \(path) is in use. Unless this is a hot restart, this proxy takes the calls of another "
+                    + "one: give each upstream its own LocalBindSocketPath")
+        }
         let binary = self.binary.isEmpty ? "envoy" : self.binary
         self.step("starting \(binary)")
         try EnvoyProcess.become(binary, configuration: text, arguments: self.envoyArguments)

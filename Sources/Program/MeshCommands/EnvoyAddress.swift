@@ -77,3 +77,16 @@ extension EnvoyBootstrap.Address {
         }
     }
 }
+
+/// False for an empty path, and for a socket that an ended program has left.
+func isListening(atSocket path: String) async -> Bool {
+    if path.isEmpty { return false }
+    do {
+        let channel: any Channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .connectTimeout(.seconds(1)).connect(unixDomainSocketPath: path).get()
+        channel.close(promise: nil)
+        return true
+    } catch {
+        return false
+    }
+}
