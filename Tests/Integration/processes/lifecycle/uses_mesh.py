@@ -57,7 +57,8 @@ def required_script(site: Deployment) -> Check:
         arguments = {"Listener": "inbound", "Script": f"function envoy_on_request(call) {refusal} end"}
         return [{"Name": "builtin/lua", "Required": True, "Arguments": arguments}]
 
-    site.mesh.write({"Kind": "service-defaults", "Name": "api", "EnvoyExtensions": guarding("/guarded")})
+    defaults = {"Kind": "service-defaults", "Name": "api", "Protocol": "http"}
+    site.mesh.write({**defaults, "EnvoyExtensions": guarding("/guarded")})
 
     def check() -> None:
         path = f"/guarded-{next(rounds)}"
