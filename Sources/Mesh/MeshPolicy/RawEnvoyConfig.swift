@@ -36,11 +36,19 @@ public enum RawEnvoyConfig {
         case .array(let elements): return elements.contains { Self.reachesOutside(name, $0) }
         case .object(let fields):
             // The tag of a span. With a text as its value, this is a usual label.
-            if name == "environment" { return true }
+            if name == "environment" { return fields.contains { Self.namesSecret($0.name, $0.value) } }
             return !Self.certificateFields.contains(name) && fields.contains { plain($0.name) == "filename" }
         case .null, .bool, .number: return false
         }
     }
+
+    private static func namesSecret(_ field: String, _ value: JSONValue) -> Bool {
+        guard plain(field) == "name" else { return false }
+        let variable: [UInt8] = Array((value.text ?? "").asciiLowercased.utf8)
+        return Self.secretWords.contains { variable.firstRange(of: Array($0.utf8)) != nil }
+    }
+
+    private static let secretWords: [String] = ["auth", "credential", "jwt", "key", "pass", "secret", "token"]
 
     private static let keys: Set<String> = Set(ProxyConfig.bootstrapKeys.filter { $0.hasSuffix("_json") }).union(
         TracingTexts.keys)

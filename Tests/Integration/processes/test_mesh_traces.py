@@ -132,10 +132,7 @@ def test_envoy_reads_each_field_of_a_registration_s_text_as_it_was_written(clust
     text = json.dumps({"@type": f"{manager}.Tracing", "provider": provider, **fields})
     text = text.replace("typed_config", "typedConfig").replace("default_value", "defaultValue")
     mesh.allow("api", "api")
-    # A tag from a variable could carry out the proxy's token.
-    token = cluster.token('mesh = "write"', services=["api"])
-    proxy = {"Config": {"envoy_listener_tracing_json": text}}
-    api = mesh.service("api", envoy=find_envoy("1.40.2"), proxy=proxy, token=token)
+    api = mesh.service("api", envoy=find_envoy("1.40.2"), proxy={"Config": {"envoy_listener_tracing_json": text}})
     client = mesh.client(mesh.identity(api))
 
     def senders():
