@@ -74,8 +74,11 @@ extension Registry {
         let settings = self.serviceSettings(destination)
         // Proxies don't read the requests to a TCP service.
         let seen = settings.value.protocol.isHTTP ? request : nil
-        return Answer(
-            value: rules.value.explain(from: source, request: seen), index: max(rules.index, settings.index),
-            watch: rules.watch + settings.watch)
+        var verdict: Verdict = rules.value.explain(from: source, request: seen)
+        // Envoy refuses such a request before its filters, so also if no rule reads requests.
+        if let seen, verdict.action == .allow, rules.value.normalization.apply(to: seen) == nil {
+            (verdict.action, verdict.reason) = (.deny, .malformedRequest)
+        }
+        return Answer(value: verdict, index: max(rules.index, settings.index), watch: rules.watch + settings.watch)
     }
 }

@@ -24,3 +24,14 @@ def test_the_mesh_does_what_its_entries_say(mesh, folder, capsys):
         failed = Search(real).run()
         real.write(BASE)
     assert not failed, "the output above has the case of each of these seeds"
+
+
+def test_a_check_denies_a_path_that_proxies_reject_before_any_rule(mesh):
+    normalization = {"PathWithEscapedSlashesAction": "REJECT_REQUEST"}
+    mesh.use_http()
+    mesh.write({"Kind": "mesh", "HTTP": {"Incoming": {"RequestNormalization": normalization}}})
+    mesh.allow("web", "plain")
+    for path, is_allowed in [("/v1/admin", True), ("/v1%252Fadmin", False)]:
+        for flag in ("", "&explain"):
+            query = f"source=web&destination=plain&path={path}{flag}"
+            assert mesh.cluster.agent().get(f"/v1/connect/intentions/check?{query}")["Allowed"] == is_allowed
