@@ -94,6 +94,9 @@ extension MeshAuthority {
         }
     }
 
+    /// True if that secondary may still sign under an old root.
+    public func awaits(_ member: String) -> Bool { self.state.roots.dropFirst().contains { !$0.isLeft(by: [member]) } }
+
     // MARK: - At a secondary
 
     /// Creates a secondary's CA from the primary's response to `request`.

@@ -253,6 +253,34 @@ public struct MeshAuthority: Sendable {
         self.state.endPath()
     }
 
+    /// Makes a new root of the CA's own. The old one stays trusted.
+    public mutating func replaceRoot(at index: UInt64, now: UnixSeconds) throws(CertificatesError) {
+        try self.demandOwnRoot()
+        let own: GivenAuthority = .init(kind: .nothing(nil), mark: self.state.given)
+        _ = try self.change(self.state.settings, own, withoutCrossSigning: false, at: index, now: now)
+    }
+
+    /// Begins anew in another trust domain, with the same settings. No old root stays.
+    public mutating func replaceTrustDomain(by clusterID: String, now: UnixSeconds) throws(CertificatesError) {
+        try self.demandOwnRoot()
+        let former: MeshAuthorityState = self.state
+        self = try MeshAuthority(clusterID: clusterID, settings: former.settings, sealer: self.sealer, now: now)
+        (self.state.sealedConfig, self.state.hidesSecrets) = (former.sealedConfig, former.hidesSecrets)
+    }
+
+    private func demandOwnRoot() throws(CertificatesError) {
+        guard self.state.isInVault || self.state.given != MeshAuthorityState.Given() else { return }
+        throw .invalidSetting("the root comes from Vault or from you: change that with serai connect ca set-config")
+    }
+
+    /// Ends the trust in all roots but the active one.
+    public mutating func removeOldRoots(at index: UInt64) {
+        guard self.state.roots.count > 1 else { return }
+        self.state.noteIndex(index)
+        self.state.roots.removeSubrange(1...)
+        self.state.endPath()
+    }
+
     /// Nil for a root that is not trusted.
     private func place(ofRoot root: MeshCertificate) -> Int? {
         self.state.roots.firstIndex { (try? MeshCertificate(pem: $0.certificate))?.isSameAuthority(as: root) ?? false }

@@ -75,7 +75,7 @@ struct ArrivalHandlers: Sendable {
 }
 
 /// A sidecar or terminating gateway, with a service whose intentions it enforces.
-private struct GuardingProxy {
+struct GuardingProxy {
     var service: String
     var instance: ServiceInstance
 
@@ -100,7 +100,7 @@ private struct GuardingProxy {
 }
 
 extension Registry {
-    fileprivate func proxies(guarding destination: String, where isShown: (String) -> Bool) -> [GuardingProxy] {
+    func proxies(guarding destination: String, where isShown: (String) -> Bool) -> [GuardingProxy] {
         guard destination == Intention.anyone else {
             guard isShown(destination) else { return [] }
             return self.meshEndpoints(of: destination).value.filter { !$0.service.kind.isEmpty }

@@ -9,6 +9,7 @@ import Registry
 public struct MeshRoutes {
     private let chains: DiscoveryChainHandlers
     private let authority: AuthorityHandlers
+    private let trust: TrustHandlers
     private let issued: IssuedCertificates
     private let connect: AgentConnectHandlers
     private let proxies: ProxyHandlers
@@ -18,6 +19,7 @@ public struct MeshRoutes {
     public init(agent: any LocalAgentAPI, mesh: any MeshAPI) {
         self.chains = DiscoveryChainHandlers(mesh: mesh)
         self.authority = AuthorityHandlers(mesh: mesh)
+        self.trust = TrustHandlers(mesh: mesh)
         self.issued = IssuedCertificates(mesh: mesh)
         self.connect = AgentConnectHandlers(agent: agent, mesh: mesh)
         self.proxies = ProxyHandlers(agent: agent, mesh: mesh, builtIn: self.connect.builtIn)
@@ -85,6 +87,17 @@ public struct MeshRoutes {
             Route(
                 .put, "/v1/connect/ca/configuration", self.authority.configure, of: .operator,
                 needs: .single(.write, .operator), traits: .sharedWrite),
+            Route(
+                .put, "/v1/connect/ca/rotate", self.trust.rotate, of: .operator, needs: .single(.write, .operator),
+                traits: .sharedWrite),
+            Route(
+                .get, "/v1/connect/ca/old-roots", self.trust.oldRoots, of: .operator, needs: .single(.read, .operator)),
+            Route(
+                .delete, "/v1/connect/ca/old-roots", self.trust.removeOldRoots, of: .operator,
+                needs: .single(.write, .operator), traits: .sharedWrite),
+            Route(
+                .get, NodePath.signedLeaves, self.trust.signed, of: .status, needs: .agents,
+                answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
             Route(
                 .get, NodePath.meshRoots, self.authority.rootsForAgents, of: .status, needs: .free,
                 audit: .internalCall),

@@ -10,7 +10,9 @@ import Units
 struct ConnectCA: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ca", abstract: "Shows and changes the mesh's certificate authority",
-        subcommands: [ConnectCAGet.self, ConnectCARoots.self, ConnectCASet.self])
+        subcommands: [
+            ConnectCADistrust.self, ConnectCAGet.self, ConnectCARoots.self, ConnectCARotate.self, ConnectCASet.self,
+        ])
 }
 
 struct ConnectCAGet: AsyncParsableCommand {
@@ -51,10 +53,11 @@ struct ConnectCASet: AsyncParsableCommand {
             throw CommandFailure("Error parsing config file: it is not a JSON object")
         }
         if self.withoutCrossSigning { fields["ForceWithoutCrossSigning"] = .bool(true) }
-        _ = try await self.api.client().demand(
+        let reply: AgentReply = try await self.api.client().demand(
             .PUT, "/v1/connect/ca/configuration", body: try JSONText.body(fields),
             failing: "Error setting CA configuration")
         self.api.showDone("Configuration updated!")
+        if let warning = reply.headers["x-serai-warning"] { Output.error("Warning: \(warning.printable)") }
     }
 }
 

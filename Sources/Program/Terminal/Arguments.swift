@@ -23,7 +23,9 @@ public enum Arguments {
     /// Boolean flags of one command. Other commands have a flag with the same name that takes a value, as in
     /// `services register -meta key=value`.
     public static let switchesOfCommands: [String: Set<String>] = [
-        "acl": ["meta"], "cluster": ["all", "once", "undo"], "connect": ["ipv6", "remove"], "intention": ["file"],
+        "acl": ["meta"], "cluster": ["all", "once", "undo"],
+        "connect": ["ipv6", "new-trust-domain", "remove", "rotate"],
+        "datacenter": ["revive-tokens"], "intention": ["file"],
     ]
 
     /// Flags that are true unless written as `-flag=false`. The parser calls that `--no-flag`.

@@ -35,6 +35,26 @@ import Testing
         #expect(root.notAfter == start.adding(seconds: days(3650)))
     }
 
+    @Test func withoutTheOldRootsOnlyNewLeavesAreTrusted() throws {
+        var mesh = try Mesh()
+        let old = try mesh.leaf(at: start).certificateChain
+        try mesh.authority.replaceRoot(at: 1, now: start)
+        let new = try mesh.leaf(at: start).certificateChain
+        #expect(try isTrusted(old, by: mesh.roots(), at: start))
+        mesh.authority.removeOldRoots(at: 2)
+        #expect(try isTrusted(old, by: mesh.roots(), at: start) == false)
+        #expect(try isTrusted(new, by: mesh.roots(), at: start))
+        #expect(try certificates(mesh.leaf(at: start).certificateChain).count == 2)
+    }
+
+    @Test func aNewTrustDomainTrustsNoOldLeaf() throws {
+        var mesh = try Mesh()
+        let old = try mesh.leaf(at: start).certificateChain
+        try mesh.authority.replaceTrustDomain(by: "11111111-2222-3333-4444-555555555555", now: start)
+        #expect(mesh.authority.state.trustDomain == "11111111-2222-3333-4444-555555555555.consul")
+        #expect(try isTrusted(old, by: mesh.roots(), at: start) == false)
+    }
+
     @Test func afterARotationOldAndNewRootsLeadToEachOther() throws {
         var mesh = try Mesh()
         let oldRoots = try mesh.roots()

@@ -60,6 +60,8 @@ enum HiddenRowsException: CaseIterable {
         "GET /v1/operator/doctor", "GET /v1/internal/doctor",
         // Their rows come from running proxies. test_mesh_arrival.py hides them.
         "GET /v1/connect/outdated-proxies", "GET /v1/internal/connect/held",
+        // It needs a node's certificate.
+        "GET /v1/internal/connect/signed",
         // They write.
         "POST /v1/query", "POST /v1/connect/intentions", "POST /v1/acl/login", "POST /v1/acl/logout",
         "POST /v1/acl/oidc/auth-url", "POST /v1/acl/oidc/callback",

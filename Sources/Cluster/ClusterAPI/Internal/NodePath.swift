@@ -11,6 +11,9 @@ public enum NodePath {
     public static let meshSigning: StaticString = "/v1/internal/connect/sign"
     public static let gatewayCertificate: StaticString = "/v1/internal/connect/certificate"
 
+    // Between servers, for `/v1/connect/ca/old-roots`
+    public static let signedLeaves: StaticString = "/v1/internal/connect/signed"
+
     // The user events of all nodes, for `/v1/event/list`
     public static let events: StaticString = "/v1/internal/events"
 
@@ -29,5 +32,6 @@ public enum NodePath {
     public static let all: [StaticString] = [
         Self.caller, Self.accessIndex, Self.outdatedTokens, Self.meshRoots, Self.meshSigning, Self.gatewayCertificate,
         Self.events, Self.removals, Self.doctor, Self.accessUses, Self.traffic, Self.heldIntentions,
+        Self.signedLeaves,
     ]
 }

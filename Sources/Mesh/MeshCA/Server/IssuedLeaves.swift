@@ -9,8 +9,10 @@ public struct IssuedLeaves: Sendable {
         public var node: String
         public var notBefore: UnixSeconds
         public var notAfter: UnixSeconds
+        public var rootID: String
 
-        public init(node: String, notBefore: UnixSeconds, notAfter: UnixSeconds) {
+        public init(node: String, notBefore: UnixSeconds, notAfter: UnixSeconds, rootID: String = "") {
+            self.rootID = rootID
             self.node = node
             self.notBefore = notBefore
             self.notAfter = notAfter
@@ -37,6 +39,12 @@ public struct IssuedLeaves: Sendable {
     /// A leaf stays for a day after its end, so that people see which one was not renewed.
     public mutating func forgetEnded(at now: UnixSeconds) {
         self.leaves.removeAll { $0.leaf.notAfter.adding(seconds: 24 * UnixSeconds.hour) <= now }
+    }
+
+    /// The services whose newest leaf is under this root, by node. All names are in lower case.
+    public func services(under rootID: String) -> [String: [String]] {
+        Dictionary(grouping: self.leaves.values.filter { $0.leaf.rootID == rootID }, by: \.leaf.node.asciiLowercased)
+            .mapValues { $0.map(\.service) }
     }
 
     /// The leaves of a service, in order of the nodes.

@@ -173,13 +173,19 @@ public final class MeshAuthorityService: Sendable {
 
     /// Remembers a signed leaf, for those who want to see when certificates end.
     public func note(_ leaf: MeshSignedLeaf, of service: String, onNode node: String) {
-        let leaf = IssuedLeaves.Leaf(node: node, notBefore: leaf.notBefore, notAfter: leaf.notAfter)
+        let leaf = IssuedLeaves.Leaf(
+            node: node, notBefore: leaf.notBefore, notAfter: leaf.notAfter, rootID: leaf.rootID)
         self.issued.withLock { $0.note(leaf, of: service) }
     }
 
     /// The newest leaf of a service on each node, as far as this server has signed them since its start.
     public func issuedLeaves(of service: String) -> [IssuedLeaves.Leaf] {
         self.issued.withLock { $0.leaves(of: service) }
+    }
+
+    /// See `IssuedLeaves.services(under:)`.
+    public func services(signedUnder rootID: String) -> [String: [String]] {
+        self.issued.withLock { $0.services(under: rootID) }
     }
 
     /// Empty if the service's name can't be part of a host name (RFC 1123 §2.1).
