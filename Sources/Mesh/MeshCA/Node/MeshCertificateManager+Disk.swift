@@ -1,5 +1,7 @@
 import Certificates
 import Logging
+import MeshPolicy
+import Units
 
 /// Keeps a manager's certificates across restarts. They include private keys, so the implementation must encrypt them.
 public protocol MeshStore: Sendable {
@@ -43,7 +45,12 @@ extension MeshCertificateManager {
         self.cached = self.cached ?? saved.roots
         self.lastIndex = max(self.lastIndex, saved.lastIndex)
         // The file does not say which leaves are those of a terminating gateway.
-        for leaf in saved.leaves.prefix(self.mostLeaves) where self.entries[leaf.leaf.service]?.cached == nil {
+        for var leaf in saved.leaves.prefix(self.mostLeaves) where self.entries[leaf.leaf.service]?.cached == nil {
+            if let datacenter, let named = ServiceIdentity(uri: leaf.leaf.identity)?.datacenter,
+                named != datacenter.asciiLowercased
+            {
+                leaf.renewAt = self.clock()
+            }
             self.entries[leaf.leaf.service, default: Entry(lastUse: 0, representedAt: self.clock())].cached = leaf
         }
         self.wakeAll()

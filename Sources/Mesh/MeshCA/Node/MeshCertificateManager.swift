@@ -33,6 +33,8 @@ public actor MeshCertificateManager: MeshCredentials {
 
     let servers: any MeshQuestions
     let store: any MeshStore
+    /// Saved leaves of another datacenter are from before its renaming. Nil takes all as they are.
+    let datacenter: String?
     /// Returns whether this agent has registered a service or a proxy for it.
     let isRegistered: @Sendable (String) async -> Bool
     /// A terminating gateway represents other services. Only the servers know which ones, so it may ask for any.
@@ -81,12 +83,12 @@ public actor MeshCertificateManager: MeshCredentials {
     public init(
         store: any MeshStore, isRegistered: @escaping @Sendable (String) async -> Bool,
         hasTerminatingGateway: @escaping @Sendable () async -> Bool = { false }, logger: Logger,
-        servers: any MeshQuestions
+        servers: any MeshQuestions, datacenter: String? = nil
     ) {
         self.init(
             store: store, isRegistered: isRegistered, hasTerminatingGateway: hasTerminatingGateway, clock: { .now() },
             surroundings: .process, logger: logger,
-            servers: servers)
+            servers: servers, datacenter: datacenter)
     }
 
     public init(
@@ -94,8 +96,9 @@ public actor MeshCertificateManager: MeshCredentials {
         hasTerminatingGateway: @escaping @Sendable () async -> Bool = { false },
         clock: @escaping @Sendable () -> UnixSeconds, surroundings: ClusterSurroundings,
         mostLeaves: Int = MeshCertificateManager.usualMostLeaves,
-        logger: Logger, servers: any MeshQuestions
+        logger: Logger, servers: any MeshQuestions, datacenter: String? = nil
     ) {
+        self.datacenter = datacenter
         self.store = store
         self.mostLeaves = mostLeaves
         self.isRegistered = isRegistered

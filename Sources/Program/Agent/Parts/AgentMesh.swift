@@ -51,7 +51,8 @@ struct AgentMesh: NodePart {
         }
         let manager = MeshCertificateManager(
             store: MeshDisk(directory: configuration.dataDirectory), isRegistered: { await names.contains($0) },
-            hasTerminatingGateway: { await names.hasTerminatingGateway() }, logger: logger, servers: questions)
+            hasTerminatingGateway: { await names.hasTerminatingGateway() }, logger: logger, servers: questions,
+            datacenter: role.cluster.identity.datacenter)
         role.cluster.observeHistory { [weak manager] in Task { [weak manager] in await manager?.startAnew() } }
         self.manager = manager
         self.questions = questions

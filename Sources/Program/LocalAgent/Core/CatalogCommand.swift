@@ -238,7 +238,7 @@ extension LocalRows {
 
     private static func isSame(_ mine: LogNode, _ row: LogNode) -> Bool {
         mine.id.lowercased() == row.id.lowercased() && mine.address == row.address && mine.meta == row.meta
-            && mine.taggedAddresses == row.taggedAddresses
+            && mine.taggedAddresses == row.taggedAddresses && mine.datacenter == row.datacenter
     }
 
     private static func isSame(_ mine: LogCheck, _ row: LogCheck, comparesOutput: Bool) -> Bool {
