@@ -73,7 +73,8 @@ let modules: [Module] = [
         products: [protobuf], testProducts: [protobuf]),
     Module(path: "State/CatalogFilters", imports: ["Units", "JSON", "APIModel", "Filter", "Registry"], tested: false),
     Module(
-        path: "Mesh/MeshPolicy", imports: ["Units", "JSON", "Pattern", "Filter", "HCL", "Registry", "CatalogFilters"],
+        path: "Mesh/MeshPolicy",
+        imports: ["Units", "JSON", "APIModel", "Pattern", "Filter", "HCL", "Registry", "CatalogFilters"],
         testImports: ["Protocol"]),
     Module(
         path: "State/PreparedQueries", imports: ["Units", "Pattern", "Registry", "MeshPolicy"],
@@ -153,7 +154,10 @@ let modules: [Module] = [
     // interface
     Module(
         path: "Cluster/ClusterAPI",
-        imports: ["Cryptography", "Units", "Protocol", "Registry", "PreparedQueries", "AccessPolicy", "Certificates"]),
+        imports: [
+            "Cryptography", "Units", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy",
+            "Certificates",
+        ]),
     // features
     Module(
         path: "Operations/Fairness", imports: ["Units", "AccessPolicy", "Threads", "ClusterAPI"],
@@ -228,7 +232,8 @@ let modules: [Module] = [
         path: "Cluster/Federation",
         imports: [
             "JSON", "Units", "Protocol", "Registry", "Cryptography", "Certificates", "Transport", "ClusterAPI", "Audit",
-            "NodeParts", "Threads", "Views", "AgentLink", "Replication", "PreparedQueries",
+            "NodeParts", "Threads", "Views", "AgentLink", "Replication", "PreparedQueries", "MeshPolicy",
+            "Files",
         ], products: [logging, protobuf]),
     Module(
         path: "Cluster/Peering",
@@ -255,7 +260,7 @@ let modules: [Module] = [
         path: "Operations/Doctor",
         imports: [
             "Units", "Protocol", "Registry", "AccessPolicy", "Diagnosis", "Threads", "Certificates", "Transport",
-            "Storage", "ClusterAPI", "Authentication", "MeshCA", "LocalAgent", "Files",
+            "Storage", "ClusterAPI", "Authentication", "MeshCA", "LocalAgent", "Files", "MeshPolicy",
         ],
         products: [nioPosix], tested: false, optimized: false),
     Module(
@@ -263,7 +268,7 @@ let modules: [Module] = [
         imports: [
             "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
             "CatalogFilters", "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA",
-            "LocalAgent", "Files",
+            "LocalAgent", "Files", "Transport",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testImports: ["HCL"]),

@@ -14,6 +14,9 @@ public final class NameLookups: Sendable {
 
     public static let shared = NameLookups(NameLookups.ask)
 
+    /// For names that another cluster has chosen. Their name servers must not hold up the connections of this one.
+    public static let foreign: NameLookups = .init(NameLookups.ask)
+
     private static let threadsMax = 8
     /// The largest number of callers that may wait for one name.
     private static let waitersMax = 1024

@@ -48,6 +48,8 @@ struct Routing: Sendable {
         var instances: TargetInstances?
         /// An intention keeps the gateway from calling it.
         var isRefused = false
+        /// Nil in this datacenter.
+        var far: DiscoveryChain.Target?
     }
 
     var marks: RoutingMarks
@@ -62,6 +64,8 @@ struct Routing: Sendable {
     var hidesRoutes = false
     /// True if there is more than `RoutingBuilder` takes.
     var isCut = false
+    /// By the ids of far targets. Those that the caller may not read are missing.
+    var farHealth: [String: TargetHealth] = [:]
 }
 
 extension UIHandlers {
@@ -70,12 +74,29 @@ extension UIHandlers {
         if name.isEmpty { throw APIError(400, "Missing service name") }
         let (caller, datacenter) = (request.caller, api.cluster.identity.datacenter)
         let fallback = api.settings.intentionFallback
-        let query: (Registry) throws(APIError) -> Answer<Prefiltered<Routing>> = { registry in
-            var builder = RoutingBuilder(name, registry, caller, datacenter: datacenter, fallback: fallback)
+        func built(from registry: Registry) -> RoutingBuilder {
+            var builder: RoutingBuilder = .init(name, registry, caller, datacenter: datacenter, fallback: fallback)
             builder.build()
+            return builder
+        }
+        var far: [String: TargetHealth]?
+        if !api.cluster.otherDatacenters.isEmpty || !api.cluster.peerNames.isEmpty {
+            let registry: Registry = try await api.view(.stale).registry
+            let shown: [DiscoveryChain.Target] = built(from: registry).routing.targets.compactMap(\.far).filter {
+                caller.at($0.datacenter.asciiLowercased).permits(.read(.service, $0.service))
+            }
+            far = await api.cluster.health(ofFar: shown, policy: registry)
+        }
+        let query: (Registry) throws(APIError) -> Answer<Prefiltered<Routing>> = { [far] registry in
+            let builder: RoutingBuilder = built(from: registry)
+            var routing: Routing = builder.routing
+            for id in routing.targets.compactMap(\.far?.id) {
+                // Without links and peers, no way leads to another cluster.
+                routing.farHealth[id] = far == nil ? .unhealthy : far?[id]
+            }
             let entries = ConfigEntry.Kind.allCases.map { registry.changes(ofDocuments: $0.rawValue) }
             return Answer(
-                value: Prefiltered(builder.routing, isReduced: builder.isReduced),
+                value: Prefiltered(routing, isReduced: builder.isReduced),
                 index: entries.reduce(registry.catalogIndex) { max($0, $1.index) },
                 watch: Registry.catalogWatch + entries.flatMap(\.watch))
         }
@@ -92,7 +113,7 @@ extension JSONWriter {
             writer.optionalField("Kind", routing.marks.gateway)
             writer.optionalField("Routing", routing.marks.words)
             writer.array("Listeners", routing.listeners) { $0.listener($1) }
-            writer.array("Targets", routing.targets) { $0.target($1) }
+            writer.array("Targets", routing.targets) { $0.target($1, far: routing.farHealth) }
             writer.optionalField("Unreached", routing.unreached)
             writer.optionalField("LedFrom", routing.ledFrom)
             writer.optionalField("Problems", routing.problems)
@@ -128,13 +149,14 @@ extension JSONWriter {
         }
     }
 
-    private mutating func target(_ target: Routing.Target) {
+    private mutating func target(_ target: Routing.Target, far: [String: TargetHealth]) {
         self.object { writer in
             writer.field("Service", target.service)
             writer.optionalField("Subset", target.group.name)
             writer.optionalField("Filter", target.group.filter)
             writer.optionalField("OnlyPassing", target.group.takesOnlyPassing)
             writer.optionalField("Datacenter", target.datacenter)
+            if let id = target.far?.id { writer.field("Health", (far[id] ?? .unknown).rawValue) }
             if !target.failover.isEmpty {
                 writer.array("Failover", target.failover) { $0.number($1) }
             }

@@ -155,11 +155,13 @@ struct RoutingBuilder {
         var group = InstanceGroup.all
         (group.name, group.filter, group.takesOnlyPassing) = (target.subset, target.filter, target.takesOnlyPassing)
         let isHere = target.datacenter.asciiLowercased == self.datacenter.asciiLowercased
-        return self.place(of: target.service, group, in: isHere ? "" : target.datacenter)
+        let place: Int = self.place(of: target.service, group, in: isHere ? "" : target.datacenter)
+        if !isHere { self.routing.targets[place].far = target }
+        return place
     }
 
     /// Adds the target unless it is there.
-    /// - Parameter datacenter: empty for this one. Others can't be reached, so they have no instances.
+    /// - Parameter datacenter: empty for this one. The instances of others are not listed.
     private mutating func place(of service: String, _ group: InstanceGroup, in datacenter: String = "") -> Int {
         let key = [service.asciiLowercased, group.name, datacenter]
         if let known = self.places[key] { return known }

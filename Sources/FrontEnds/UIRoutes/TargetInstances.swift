@@ -1,6 +1,4 @@
 import AccessPolicy
-import CatalogFilters
-import Filter
 import MeshPolicy
 import Registry
 import Units
@@ -78,13 +76,5 @@ struct ServiceEndpoints {
         for row in group.select(self.plain, row: { $0 }) { add(row, isReachable: self.hasHealthyGateway) }
         if self.hasHealthyGateway { found.usable += self.hosts.count }
         return found
-    }
-}
-
-extension InstanceGroup {
-    /// As for proxies, a filter that can't be read or is too costly takes no instance.
-    func select<Element>(_ elements: [Element], row: (Element) -> ServiceHealth) -> [Element] {
-        if self.filter.isEmpty { return elements }
-        return (try? FilterSchema.health.select(elements, by: FilterExpression(self.filter), row: row)) ?? []
     }
 }

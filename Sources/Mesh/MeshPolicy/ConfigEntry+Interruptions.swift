@@ -105,7 +105,7 @@ private struct Change {
         return (config.changedProtocol("protocol") + keys).map { "Config.\($0)" }
     }
 
-    /// With its first export, a service's sidecars begin to read server names.
+    /// With its first export, a service's sidecars begin to read server names, unless they are younger than a peering.
     var exportsMore: Bool {
         func names(_ fields: EntryFields) -> Set<String> {
             Set(fields.list("Services").map { $0.text("Name").asciiLowercased })

@@ -4,6 +4,7 @@ import Certificates
 import ClusterAPI
 import Diagnosis
 import MeshCA
+import MeshPolicy
 import Registry
 import Synchronization
 import Units
@@ -90,7 +91,9 @@ public final class Examiner: Sendable {
         async let disk: MachineTests.Disk = self.machine.testDisk(within: Self.time)
         async let stalled: Int = self.machine.testProcessor()
         async let own: [Trouble]? = within(Self.time) { await self.check.troubles() }
-        async let catalog: CatalogFacts?? = within(Self.time) { await self.catalog.result { self.readCatalog() } }
+        async let catalog: CatalogFacts?? = within(Self.time) {
+            await self.catalog.result { await self.readCatalog() }
+        }
         async let remarks: Remarks = self.remarks()
         var found: Examination = Examination()
         (found.links, found.stalled, found.catalog) = await (links, stalled, catalog ?? nil)
@@ -127,9 +130,18 @@ public final class Examiner: Sendable {
         }
     }
 
-    private func readCatalog() -> CatalogFacts? {
+    private func readCatalog() async -> CatalogFacts? {
         guard let registry = self.server.currentView?.registry else { return nil }
-        var facts: CatalogFacts = CatalogFacts(registry, datacenter: self.server.identity.datacenter)
+        let datacenter: String = self.server.identity.datacenter
+        var asked: [DiscoveryChain.Target] = []
+        var facts: CatalogFacts = .init(registry, datacenter: datacenter) { target in
+            asked.append(target)
+            return .unhealthy
+        }
+        if !asked.isEmpty {
+            let far: [String: TargetHealth] = await self.server.health(ofFar: asked, policy: registry)
+            facts.deadRoutes = DeadRoute.all(in: registry, datacenter: datacenter) { far[$0.id] ?? .unknown }
+        }
         facts.authoritySeconds = self.authority?.endWithoutOperator.map { $0.rawValue - UnixSeconds.now().rawValue }
         facts.primaryAuthorityFailure = MeshAuthorityService.troubleWithPrimary(in: registry)
         if let trouble = VaultTrouble(in: registry) {

@@ -164,23 +164,45 @@ struct ExplainingAgent {
         -> ConnectionReport.Branch
     {
         var found = ConnectionReport.Branch(Share: branch.share, Targets: [], Reason: "")
+        var lastKnown: (position: Int, target: ConnectionReport.Target)?
         for target in branch.targets {
+            var explained: ConnectionReport.Target
             if let peer = target.Peer {
-                let far: ConnectionReport.Target = try await self.explain(
-                    target.Service, at: peer, from: source, branch.request)
-                found.Targets.append(far)
-                if far.Instances.isEmpty { continue }
-                break
+                explained = try await self.explain(target.Service, at: peer, from: source, branch.request)
+            } else {
+                explained = try await self.explain(target, in: datacenter)
             }
-            let explained = try await self.explain(target, in: datacenter)
+            let health: TargetHealth = .init(
+                hasInstance: !explained.Instances.isEmpty, isSilent: explained.Silent == true)
+            if health == .unknown, !explained.Instances.isEmpty {
+                lastKnown = lastKnown ?? (found.Targets.count, explained)
+                (explained.Instances, explained.Doubts, explained.Gateways) = ([], nil, nil)
+                explained.Problem = "\(explained.Peer ?? explained.Datacenter) does not respond, so it comes last"
+            }
             found.Targets.append(explained)
-            // For a call from a peer, the report names everything that is missing.
-            if explained.Instances.isEmpty, IntentionSource(source).peer == nil { continue }
-            let verdict = try await self.verdict(from: source, to: target.Service, branch.request)
-            found.Allowed = verdict.Allowed
-            found.Reason = verdict.Reason ?? ""
+            guard health == .healthy else { continue }
+            lastKnown = nil
             break
         }
+        if let lastKnown { found.Targets = found.Targets.prefix(lastKnown.position) + [lastKnown.target] }
+        // For a call from a peer, the report names everything that is missing.
+        guard let last = found.Targets.last, last.Peer == nil,
+            !last.Instances.isEmpty || IntentionSource(source).peer != nil
+        else { return found }
+        let verdict = try await self.verdict(from: source, to: last.Service, branch.request)
+        found.Allowed = verdict.Allowed
+        found.Reason = verdict.Reason ?? ""
+        return found
+    }
+
+    /// Explains a target in another datacenter.
+    private func explain(_ target: AgentChain.Target, at place: String) async throws -> ConnectionReport.Target {
+        let far: ExplainingAgent = .init(client: self.client, remote: place)
+        var found: ConnectionReport.Target = try await far.explain(target, in: place)
+        let reply: AgentReply = try await far.reply(about: target.Service, "", in: "connect")
+        guard reply.headers["x-consul-knownleader"] == "false" else { return found }
+        found.Silent = true
+        found.Doubts = (found.Doubts ?? []) + ["\(place) does not respond, so callers use its last known instances"]
         return found
     }
 
@@ -193,7 +215,7 @@ struct ExplainingAgent {
         let place: String = found.Datacenter.asciiLowercased
         guard place == datacenter.asciiLowercased else {
             do {
-                found = try await Self(client: self.client, remote: place).explain(target, in: place)
+                found = try await self.explain(target, at: place)
             } catch let error as APIClientError {
                 guard let refusal = error.refusal, refusal.status == 500 else { throw error }
                 found.Problem = "datacenter \(found.Datacenter) can't be reached: \(refusal.text)"
@@ -316,14 +338,23 @@ struct ExplainingAgent {
 
     /// - Parameter list: `connect` for the endpoints in the mesh, or `service` for the service's own instances.
     func rows(of service: String, _ filter: String, in list: String = "connect") async throws -> [Row] {
+        try await self.reply(about: service, filter, in: list).decoded([Row].self)
+            .map { self.remote != nil && list == "connect" ? $0.atWANAddress : $0 }
+    }
+
+    private func reply(about service: String, _ filter: String, in list: String) async throws -> AgentReply {
         var query: [(String, String?)] = filter.isEmpty ? [] : [("filter", filter)]
-        // Proxies use the last rows, too.
-        if let remote { query += [("dc", remote), ("stale", "")] }
-        return try await self.client.demand(
+        var client: APIClient = self.client
+        if let remote {
+            // Proxies use the last rows, too. The headers then tell of that datacenter's silence, not of this one's leader.
+            query += [("dc", remote), ("stale", "")]
+            client.observe = { _ in }
+        }
+        return try await client.demand(
             .GET, "/v1/health/\(list)/\(PercentEncoding.of(service))",
             query: query,
             failing: "Error reading the instances of \(service)"
-        ).decoded([Row].self).map { self.remote != nil && list == "connect" ? $0.atWANAddress : $0 }
+        )
     }
 
     private func verdict(

@@ -44,6 +44,8 @@ public struct ConnectionReport: Codable, Sendable {
         public var Remote: Bool?
         /// For the service of a peer. `Datacenter` is then "", and `Instances` are the peer's mesh gateways.
         public var Peer: String?
+        /// True if its datacenter or peer does not respond. Otherwise nil.
+        public var Silent: Bool?
     }
 
     public struct Branch: Codable, Sendable {

@@ -14,6 +14,14 @@ private struct PeeringCondition: Decodable {
     var Problem: String?
 }
 
+private struct PeeringState {
+    /// Why no call can cross.
+    var obstacle: String?
+    /// Why that is not certain.
+    var doubts: [String] = []
+    var isSilent: Bool = false
+}
+
 private struct ServiceKindRow: Decodable {
     var Name: String
     var Kind: String?
@@ -24,19 +32,18 @@ extension AgentReply {
 }
 
 extension ExplainingAgent {
-    /// - Returns: why no call can cross, or why that is not certain.
-    private func state(of peer: String) async throws -> (obstacle: String?, doubts: [String]) {
+    private func state(of peer: String) async throws -> PeeringState {
         let reply: AgentReply = try await self.client.send(.GET, "/v1/peering/\(PercentEncoding.of(peer))")
-        if reply.status == 404 { return ("there is no peering named \(peer)", []) }
-        if reply.status == 403 { return (nil, ["the state of the peering \(peer) needs peering:read"]) }
+        if reply.status == 404 { return PeeringState(obstacle: "there is no peering named \(peer)") }
+        if reply.status == 403 { return PeeringState(doubts: ["the state of the peering \(peer) needs peering:read"]) }
         try reply.demandSuccess(failing: "Error reading the peering \(peer)")
         let found: PeeringCondition = try reply.decoded(PeeringCondition.self)
         var text: String = "the peering \(peer) is \(found.State)"
         if let problem = found.Problem, !problem.isEmpty { text += " (\(problem.printable))" }
         switch found.State {
-        case "ACTIVE": return (nil, [])
-        case "PENDING", "TERMINATED": return (text, [])
-        default: return (nil, [text + ", so callers use the last known instances"])
+        case "ACTIVE": return PeeringState()
+        case "PENDING", "TERMINATED": return PeeringState(obstacle: text)
+        default: return PeeringState(doubts: [text + ", so callers use the last known instances"], isSilent: true)
         }
     }
 
@@ -63,11 +70,13 @@ extension ExplainingAgent {
     func explain(
         _ service: String, at peer: String, from source: String, _ request: RequestFacts?
     ) async throws -> ConnectionReport.Target {
-        let (obstacle, doubts): (String?, [String]) = try await self.state(of: peer)
+        let state: PeeringState = try await self.state(of: peer)
+        let (obstacle, doubts): (String?, [String]) = (state.obstacle, state.doubts)
         var found: ConnectionReport.Target = .init(
             Service: service, Subset: "", Datacenter: "", Filter: "", Instances: [], Problem: obstacle ?? "", Peer: peer
         )
         if obstacle != nil { return found }
+        if state.isSilent { found.Silent = true }
         let rows: [Row] = try await self.imported(service, from: peer)
         for row in rows where row.getsCalls(onlyPassing: false) {
             found.Instances.append(.init(Node: row.node.printable, Address: row.instance.Address.printable))
@@ -107,7 +116,7 @@ extension ExplainingAgent {
     // MARK: - At the called service
 
     func addObstacles(to branch: inout ConnectionReport.Branch, from peer: String, to service: String) async throws {
-        let state: (obstacle: String?, doubts: [String]) = try await self.state(of: peer)
+        let state: PeeringState = try await self.state(of: peer)
         var obstacles: [String] = state.obstacle.map { [$0] } ?? []
         branch.add(doubts: state.doubts)
         let exported: ExportedServices = try await self.exportedServices()

@@ -48,7 +48,8 @@ import Testing
         #expect(body.contains(#""Routes":[{"Legs":[{"Share":90,"Target":0},{"Share":10,"Target":1}]}]"#))
         #expect(body.contains(#""Instances":1,"Usable":1,"Worst":[{"Node":"n-v1","ID":"api-v1","Status":"passing"}]"#))
         #expect(body.contains(#""OnlyPassing":true,"Failover":[2,3],"Instances":1,"Warning":1,"Worst""#))
-        #expect(body.contains(#""Datacenter":"dc2","Worst":[]},{"Service":"spare","Worst":[]}],"Unreached":1}"#))
+        #expect(
+            body.contains(#""dc2","Health":"unhealthy","Worst":[]},{"Service":"spare","Worst":[]}],"Unreached":1}"#))
         #expect(await self.routing("spare") == #"{"Listeners":[],"Targets":[],"LedFrom":["api"]}"#)
     }
 

@@ -1,4 +1,4 @@
-# takes: 165 s
+# takes: 185 s
 # needs: envoy
 # root: each datacenter has a network of its own
 """Follows docs/guides/mesh/mesh-gateways.md in three datacenters whose addresses overlap.
@@ -17,7 +17,7 @@ import pytest
 from conftest import new_folder
 from datacenters import LINK_WARNINGS, running
 from harness import Connection, Load, converse, eventually, listens, run, stays
-from harness.machines import MachineMesh
+from harness.machines import MachineMesh, ip
 from islands import Island, islands, links_cut
 
 GUIDE = pages.read("docs/guides/mesh/mesh-gateways.md")
@@ -145,7 +145,7 @@ def world(envoy):
 @pytest.fixture(autouse=True)
 def link_warnings(world):
     for mesh in world.meshes:
-        mesh.cluster.expect(LINK_WARNINGS)
+        mesh.cluster.expect(LINK_WARNINGS, "a target behind mesh gateways comes last")
 
 
 @pytest.mark.parametrize("name", FAR, ids=["http", "tcp", "subset", "named_port", "terminating_gateway"])
@@ -220,6 +220,35 @@ def test_calls_fail_over_and_return(world):
     world.leads("store", {"dc2"})
     seconds = time.monotonic() - begun
     print(f"failover took {seconds:.2f} s, with a check every second")
+    with near.node.inside():
+        near.workload.start()
+    world.leads("store", {"dc1"})
+    assert seconds < 15
+
+
+def test_calls_leave_a_datacenter_whose_gateways_are_cut_off(world):
+    near, message = world.stores[0], GUIDE.span("a target behind")
+    near.workload.stop()
+    world.leads("store", {"dc2"})
+
+    def change(verb):
+        # Packets to a neighbour that does not exist are lost without an error.
+        with near.node.inside():
+            ip(*(f"route {verb} {node.wan_host}/32 via 10.8.99.99" for node in world.far.cluster.agents))
+
+    with near.node.inside():
+        ip("neighbour add 10.8.99.99 lladdr 02:00:00:00:00:99 dev eth0")
+    change("add")
+    begun = time.monotonic()
+    try:
+        for web in (world.webs[mode] for mode in MODES):
+            eventually(lambda web=web: web.call("store", timeout=0.5).text == "dc3", what=f"{web.id} reaches dc3")
+        seconds = time.monotonic() - begun
+        print(f"calls have left the gateways of dc2 after {seconds:.2f} s; goal 10 s")
+        assert message in world.status() and world.home.cluster.links()["dc2"]["State"] == "active"
+    finally:
+        change("delete")
+    world.leads("store", {"dc2"})
     with near.node.inside():
         near.workload.start()
     world.leads("store", {"dc1"})

@@ -1,9 +1,11 @@
-# takes: 70 s
+# takes: 105 s
 # needs: envoy
 """One mesh across two datacenters, with Envoy and the built-in proxy."""
 
+import json
 import signal
 
+import doctor
 import pytest
 from datacenters import LINK_WARNINGS, Datacenter, running
 from harness import Load, Mesh, eventually, free_port, request, stays
@@ -145,3 +147,40 @@ def test_a_failover_leaves_a_silent_datacenter_and_returns(meshes):
         come_to([web], "api", "spare")
         far.cluster.any_server().send(signal.SIGCONT)
         come_to([web], "api", "api")
+
+
+def test_proxies_explain_doctor_and_the_web_interface_agree_on_a_far_target(meshes):
+    home, far = meshes
+    home.allow("web", "api")
+    home.write(resolver("api", Failover={"*": {"Datacenters": ["dc2"]}}))
+    api, web = far.service("api"), home.service("web", upstreams=["api"])
+    node = web.node
+
+    def verdicts():
+        explained = node.serai("connect", "explain", "web", "api", "-format=json", check=False)
+        assert "no leader" not in explained.stderr and json.loads(explained.stdout)
+        (target,) = (row for row in node.get("/v1/internal/ui/routing/api")["Targets"] if "Datacenter" in row)
+        is_dead = any(finding["Code"] == "route-nowhere" for finding in doctor.ask(node)["Findings"])
+        return target["Health"], explained.returncode, is_dead, answers([web], "api")
+
+    for is_down, wanted in [("true", ("unhealthy", 1, True, {None})), ("false", ("healthy", 0, False, {"api"}))]:
+        api.node.put(f"/v1/agent/service/maintenance/api-sidecar-proxy?enable={is_down}")
+        eventually(verdicts, wanted.__eq__, what=wanted[0], pause=0.5)
+    far.cluster.any_server().send(signal.SIGSTOP)
+    eventually(verdicts, ("unknown", 2, False, {"api"}).__eq__, what="unknown", pause=0.5)
+
+
+@pytest.mark.parametrize("mode", ["remote", "local"])
+def test_a_gateway_with_a_host_name_gets_calls(meshes, mode):
+    home, far = meshes
+    port = free_port()
+    home.write({"Kind": "proxy-defaults", "Name": "global", "MeshGateway": {"Mode": mode}})
+    home.allow("web", "api")
+    far.service("api")
+    home.gateway("mesh", "mesh-gateway")
+    own = f"{far.cluster.agent().host}:{port}"
+    flags = [f"-address={own}", f"-bind-address=lan={own}", f"-bind-address=wan=127.0.0.1:{port}"]
+    far.gateway("mesh", "mesh-gateway", None, *flags, f"-wan-address=localhost:{port}")
+    web = home.service("web", upstreams=[FAR_API])
+    come_to([web], "api", "api")
+    eventually(lambda: web.node.serai("connect", "status", check=False).stdout, lambda text: "host name" not in text)

@@ -149,6 +149,34 @@ import Xds
         }
     }
 
+    @Test(arguments: ["remote", "local"]) func callsLeaveADatacenterWhoseGatewaysAreCutOff(mode: String) throws {
+        try self.play(self.defaults(mode), self.resolver(#""Failover":{"*":{"Datacenters":["dc2","dc3"]}}"#))
+        // A target that only stands by is not probed.
+        #expect(try !self.perform(["open 1 p", "sync", "far-sync"]).contains("follow path"))
+        try self.play("remove-node n1")
+        for (event, keepsSecond) in [
+            ("mended dc2", true), ("cut dc2", false), ("cut dc3", true), ("mended dc3", false), ("mended dc2", true),
+        ] {
+            try self.perform([event])
+            #expect(self.endpoints().count == 1 && self.endpoints()[0].contains("||") != keepsSecond, "\(event)")
+        }
+        #expect(try self.play().contains("p: no problem"))
+        #expect(try self.perform(["instance sidecar api n1 10.1.0.1", "sync"]).contains("unfollow path"))
+    }
+
+    @Test func aGatewayWithAHostNameHasItsLastKnownAddresses() throws {
+        try self.play(
+            self.defaults("remote"), self.caller(""), "in dc2 remove-node n9",
+            "in dc2 instance mesh-gateway edge n8 edge.test", "open 1 p")
+        #expect(self.endpoints() == ["api.default.dc2()"])
+        try self.perform(["resolved edge.test 10.2.0.7 10.2.0.8"])
+        #expect(try self.play("unresolved edge.test").contains("does not resolve"))
+        #expect(self.endpoints() == ["api.default.dc2(10.2.0.7,10.2.0.8)"])
+        #expect(try self.play("resolved edge.test 10.2.0.6").contains("p: no problem"))
+        #expect(self.endpoints() == ["api.default.dc2(10.2.0.6)"])
+        #expect(try self.perform(["in dc2 remove-node n8", "far-sync"]).contains("unfollow host edge.test"))
+    }
+
     // MARK: - The gateway
 
     @Test func subsetsPortsAndDepartedServicesHaveChains() throws {

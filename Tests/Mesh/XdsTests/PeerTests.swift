@@ -268,6 +268,32 @@ import Xds
         }
     }
 
+    @Test func theAddressesOfAPeersHostNameAreChecked() throws {
+        try self.play(
+            "peer east", "in east.peer remove-node n9", "in east.peer instance mesh-gateway edge n8 edge.test",
+            self.caller(), "open 1 p")
+        try self.perform(["resolved edge.test 10.2.0.8 169.254.0.7 224.0.0.1"])
+        #expect(self.resources()[.endpoint].values.map(\.addresses) == ["(10.2.0.8)"])
+    }
+
+    @Test func aPeerReachesOnlyTheDefaultSubset() throws {
+        let subsets: String = #""Subsets":{"live":{"Filter":"Node.Node == n1"}}"#
+        try self.play("peer east", "instance sidecar api n2 10.1.0.2", self.export("api", to: ["east"]), "open 1 g")
+        for (subset, addresses) in [("", "(10.1.0.1,10.1.0.2)"), ("live", "(10.1.0.1)")] {
+            try self.play(#"entry {"Kind":"service-resolver","Name":"api","DefaultSubset":"\#(subset)",\#(subsets)}"#)
+            #expect(self.resources()[.endpoint].values.map(\.addresses) == [addresses])
+        }
+    }
+
+    @Test func aSidecarThatIsYoungerThanAPeeringKeepsItsListenerAtItsFirstExport() throws {
+        try self.play("peer east")
+        try self.play("open 1 p")
+        let before: EnvoyListener = try self.inbound()
+        try self.play(self.export("web", to: ["east"]))
+        #expect(try self.inbound().listenerFilters == before.listenerFilters)
+        #expect(try self.inbound().filterChains.count == before.filterChains.count + 1)
+    }
+
     @Test func aFormerPeerFindsNoService() throws {
         try self.play("peer east", self.export("api", to: ["east"]), "open 1 g")
         #expect(self.resources()[.endpoint].count == 1)

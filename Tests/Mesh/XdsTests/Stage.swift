@@ -234,6 +234,12 @@ final class Stage {
                 self.obey(self.core.update(state, far: topic))
             }
         case "silent", "heard": self.obey(self.core.update(isSilent: event == "silent", of: words[0]))
+        case "cut", "mended":
+            for case .path(let path) in self.followed where path.serverName.contains(".\(words[0]).") {
+                self.obey(self.core.update(isCut: event == "cut", of: path))
+            }
+        case "resolved": self.obey(self.core.resolved(words[0], to: Array(words.dropFirst())))
+        case "unresolved": self.obey(self.core.notResolved(words[0], reason: "no such host"))
         case "peer-view": self.obey(self.core.update(peers: self.registry))
         case "link": self.obey(self.core.link(words))
         case "unlink": self.obey(self.core.unlink(words[0]))
@@ -302,7 +308,7 @@ final class Stage {
             switch source {
             case .leaf(let service): self.obey(self.core.update(self.credentials.leaf(service), of: service))
             case .catalog, .directory, .overview: self.view(source.text, self.registry)
-            case .tokenKeys, .query, .far: break
+            case .tokenKeys, .query, .far, .host, .path: break
             }
         }
     }
@@ -361,6 +367,8 @@ extension ProxySource {
         case .overview: "overview"
         case .tokenKeys: "keys"
         case .query(let call): "query \(call.name)"
+        case .host(let name): "host \(name)"
+        case .path: "path"
         }
     }
 }

@@ -89,6 +89,15 @@ import Units
         #expect(catalog.dead == [])
     }
 
+    @Test(arguments: [#"{"Datacenter":"dc2"}"#, #"{"Peer":"east"}"#], [TargetHealth.healthy, .unhealthy, .unknown])
+    func aFailoverToAnotherClusterIsDeadOnlyIfThatIsKnown(target: String, health: TargetHealth) throws {
+        var catalog = try Catalog()
+        try catalog.mesh("api", status: "critical")
+        try catalog.write(#"{"Kind":"service-resolver","Name":"api","Failover":{"*":{"Targets":[\#(target)]}}}"#)
+        let dead = DeadRoute.all(in: catalog.registry, datacenter: "dc1") { _ in health }
+        #expect(dead.count == (health == .unhealthy ? 1 : 0))
+    }
+
     @Test func aSplitBehindARouterNamesTheSplitter() throws {
         var catalog = try Catalog()
         try catalog.mesh("api")

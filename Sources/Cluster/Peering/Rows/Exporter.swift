@@ -1,4 +1,3 @@
-import JSON
 import MeshPolicy
 import Registry
 import Units
@@ -26,8 +25,9 @@ public struct Exporter: Sendable {
     private var made: [ByteKey: Made] = [:]
 
     private static let entries: ViewTopic = .documents(
-        kinds: [ConfigEntry.Kind.exportedServices, .serviceDefaults, .proxyDefaults, .terminatingGateway].map(
-            \.rawValue))
+        kinds: [
+            ConfigEntry.Kind.exportedServices, .serviceDefaults, .proxyDefaults, .serviceResolver, .terminatingGateway,
+        ].map(\.rawValue))
     static let watch: [WatchKey] = [.all(.services)] + Self.entries.watch
 
     public init(to peer: String) { self.peer = peer }
@@ -92,7 +92,7 @@ public struct Exporter: Sendable {
         var all: [ExportedService.Endpoint] = []
         self.unreadableGateways = []
         for row in registry.meshGateways() {
-            guard let entrance = Self.entrance(of: row.service, in: registry, isLinked: isLinked) else {
+            guard let entrance = registry.peerEntrance(of: row.service, isLinked: isLinked) else {
                 self.unreadableGateways.append(row.service.id)
                 continue
             }
@@ -110,32 +110,27 @@ public struct Exporter: Sendable {
             ExportedService.gatewaysMax)
     }
 
-    /// Nil if the Proxy block can't be read.
-    private static func entrance(of gateway: ServiceInstance, in registry: Registry, isLinked: Bool) -> PeerEntrance? {
-        let block: JSONValue? = try? JSONValue.parse(gateway.proxyJSON)
-        if case .none = block, !gateway.proxyJSON.isEmpty { return nil }
-        let written: [String: JSONValue] = block?.fields["Config"]?.fields ?? [:]
-        let bound: JSONValue? =
-            ProxyConfig(written, of: .gateway, at: "").values[PeerEntrance.bindKey]
-            ?? registry.serviceSettings(gateway.name).value.proxyConfig[PeerEntrance.bindKey]
-        var tagged: [String: Int] = [:]
-        for address in gateway.taggedAddresses { tagged[address.tag] = Int(address.port) }
-        return PeerEntrance(port: Int(gateway.port), tagged: tagged, bound: bound, isLinked: isLinked)
-    }
-
     private func service(_ name: String, in registry: Registry) -> ExportedService {
         var service = ExportedService(name: name)
-        service.instances = registry.health(ofService: name).value
+        let instances: [ServiceHealth] = registry.health(ofService: name).value
             .filter { $0.service.kind.isEmpty && $0.node.name.asciiLowercased != Importer.gatewayNode }
-            .map(ExportedService.Instance.init)
+        service.instances = instances.map(ExportedService.Instance.init)
         if self.gateways.isEmpty { return service }
         // A native instance knows no peer's roots.
         let proxies: [ServiceHealth] = registry.meshEndpoints(of: name).value.filter { !$0.service.kind.isEmpty }
         if proxies.isEmpty { return service }
-        let hasInstance: Bool = service.instances.contains { $0.endpoint.label != CheckStatus.critical.rawValue }
-        let isUp: Bool = proxies.contains {
-            $0.status != .critical && ($0.service.kind == ServiceInstance.sidecarKind || hasInstance)
+        let group: InstanceGroup = registry.instanceGroup(forPeersOf: name)
+        func hasHealthy(_ rows: [ServiceHealth]) -> Bool {
+            group.select(rows, row: { $0 }).contains {
+                group.takesOnlyPassing ? $0.status == .passing : $0.status != .critical
+            }
         }
+        let hasGateway: Bool = proxies.contains {
+            $0.status != .critical && $0.service.kind != ServiceInstance.sidecarKind
+        }
+        let isUp: Bool =
+            hasHealthy(proxies.filter { $0.service.kind == ServiceInstance.sidecarKind })
+            || hasGateway && hasHealthy(instances)
         service.protocol = registry.serviceSettings(name).value.protocol.rawValue
         service.gateways = self.gateways.map {
             ExportedService.Endpoint(

@@ -8,7 +8,7 @@ import { calls, percent } from './traffic.js'
 
 /**
  * @typedef {{Share: number, Target: number, RedirectedFrom?: string}} Leg
- * @typedef {{Service: string, Subset?: string, Filter?: string, OnlyPassing?: boolean, Datacenter?: string, Failover?: number[],
+ * @typedef {{Service: string, Subset?: string, Filter?: string, OnlyPassing?: boolean, Datacenter?: string, Health?: string, Failover?: number[],
  *   Hidden?: boolean, Refused?: boolean, Instances?: number, Usable?: number, WithoutSidecar?: number, Gateways?: string[],
  *   Hosts?: string[], Worst?: {Node: string, ID: string, Status: string}[]}} Target
  */
@@ -44,9 +44,13 @@ export function routing(signal, name, changed) {
   const label = target => [target.Subset && isOwn(target) ? '' : target.Service, target.Subset, target.Datacenter && `in ${target.Datacenter}`].filter(Boolean).join(' ')
 
   /** True if a target surely takes no calls, false if it does, and nothing if the token can't tell. @param {Target} target */
-  const isEmpty = target => target.Usable ? false : !target.Datacenter && !target.Hidden && !isFiltered ? true : undefined
-  /** The place of the target that gets the calls for this one; -1 if none does. */
-  const taker = place => [place, ...known.Targets[place].Failover ?? []].find(one => !isEmpty(known.Targets[one])) ?? -1
+  const isEmpty = target => target.Usable || target.Health === 'healthy' ? false
+    : target.Health === 'unhealthy' || !target.Datacenter && !target.Hidden && !isFiltered ? true : undefined
+  /** The place of the target that gets the calls for this one; -1 if none does. Another cluster of unknown health comes last. */
+  function taker(place) {
+    const possible = [place, ...known.Targets[place].Failover ?? []].filter(one => !isEmpty(known.Targets[one]))
+    return possible.find(one => known.Targets[one].Health !== 'unknown') ?? possible[0] ?? -1
+  }
   const fails = place => taker(place) < 0 || known.Targets[taker(place)].Refused
 
   /** What the sidecars have counted for a target. A gateway into the mesh shows only its own calls. @param {Target} target */
@@ -70,7 +74,9 @@ export function routing(signal, name, changed) {
   /** How many instances there are, or why there is none. @param {Target} target */
   function health(target) {
     if (target.Hidden) return ['Your token may not see its instances (', h('code', {}, `service "${target.Service}"`), ', read).']
-    if (target.Datacenter) return 'Its instances are in another cluster.'
+    if (target.Health === 'healthy') return 'It has a healthy instance in that cluster.'
+    if (target.Health === 'unhealthy') return 'That cluster has no healthy instance, or no way leads there.'
+    if (target.Datacenter) return 'Its health is unknown: that cluster does not respond, or your token may not read it.'
     if (target.Instances) return stateOf(target) === 'passing' ? `${many(target.Instances, 'instance')} pass${target.Instances === 1 ? 'es' : ''}.` : `${words(target, 'instance')}.`
     if (target.Hosts) return `${target.Hosts.join(', ')}.`
     if (isFiltered) return 'No instance that your token may see.'
@@ -85,7 +91,8 @@ export function routing(signal, name, changed) {
     const behind = [...used].filter(other => known.Targets[other].Failover?.includes(place))
     const taken = behind.filter(other => taker(other) === place)
     const isIdle = !used.has(place) && !taken.length
-    const state = isEmpty(target) === undefined && !target.Instances || isIdle && !target.Instances && !target.Hosts ? 'unknown'
+    const state = target.Health === 'healthy' ? 'passing' : target.Health === 'unhealthy' ? 'critical'
+      : isEmpty(target) === undefined && !target.Instances || isIdle && !target.Instances && !target.Hosts ? 'unknown'
       : isEmpty(target) || target.Refused ? 'critical' : stateOf(target) === 'passing' ? 'passing' : 'warning'
     const names = places => list(places.map(other => label(known.Targets[other])))
     const shown = (target.Worst ?? []).slice(0, isWhole ? undefined : fewInstances), more = (target.Instances ?? 0) - shown.length
@@ -98,7 +105,8 @@ export function routing(signal, name, changed) {
       target.Refused && h('p', {}, h('a', { href: `${to('intentions')}?${new URLSearchParams({ source: name, destination: target.Service })}` }, 'The gateway may not call it.')),
       spares.length > 0 && (taking > -1 && taking !== place ? h('p', { class: 'warning' }, `Its calls fail over to ${names([taking])} now.`)
         : h('p', { class: 'dim' }, `Fails over to ${spares.map(other => names([other])).join(', then ')}${taking < 0 ? ', but no instance is healthy there' : ''}.`)),
-      taken.length ? h('p', {}, `Takes the calls for ${names(taken)} now. They are counted there.`)
+      taken.length && target.Health === 'unknown' ? h('p', {}, `Its last known instances get the calls for ${names(taken)}.`)
+      : taken.length ? h('p', {}, `Takes the calls for ${names(taken)} now. They are counted there.`)
       : isIdle && h('p', { class: 'dim' }, behind.length ? `Stands by for ${names(behind)}.` : 'No route leads here.'))
   }
 

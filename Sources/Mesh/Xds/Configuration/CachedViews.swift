@@ -56,7 +56,9 @@ public struct CachedViews: Codable, Sendable {
     var far: [String: CachedViews]?
     /// True for a linked datacenter that no longer confirmed its mesh gateways.
     var isSilent: Bool?
-    /// The sidecars that have had exports. Nil for none.
+    /// The addresses of far mesh gateways, by host name. Nil for none.
+    var gatewayAddresses: [String: [String]]?
+    /// The sidecars that read server names for peers. Nil for none.
     var peerCallees: Set<String>?
     /// The topics and chains that were too large.
     public private(set) var omitted: [String]?

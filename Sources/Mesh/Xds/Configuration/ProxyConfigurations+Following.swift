@@ -150,6 +150,8 @@ extension ProxyConfigurations {
         switch source {
         case .leaf(let service): await self.followLeaf(service)
         case .query(let call): await self.followQuery(call)
+        case .host(let name): await self.followHost(name)
+        case .path(let path): await self.followPath(path)
         case .catalog(let name):
             await self.follow(.service(named: name)) { state in await self.pass { $0.update(state, instancesOf: name) }
             }

@@ -48,8 +48,10 @@ struct CatalogService: Sendable {
 
 extension CatalogService.Instance {
     /// Nil if nobody can connect to the instance.
-    /// - Parameter isFar: true for an instance of another datacenter.
-    init?(_ health: ServiceHealth, isFar: Bool = false) {
+    /// - Parameters:
+    ///   - isFar: true for an instance of another datacenter.
+    ///   - takesName: true if its address may be a host name.
+    init?(_ health: ServiceHealth, isFar: Bool = false, takesName: Bool = false) {
         let service = health.service
         let name = service.name.asciiLowercased
         if service.kind == ProxyRegistration.Kind.terminatingGateway.rawValue {
@@ -65,7 +67,7 @@ extension CatalogService.Instance {
         }
         let isPlain = self.endpointKind == .plain(name)
         let row: ServiceHealth = health.translated(if: isFar)
-        guard let instance = isPlain ? MeshInstance(outside: row) : MeshInstance(row) else { return nil }
+        guard let instance = isPlain || takesName ? MeshInstance(outside: row) : MeshInstance(row) else { return nil }
         self.instance = instance
         self.health = health
     }

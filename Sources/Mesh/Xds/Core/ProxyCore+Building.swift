@@ -41,7 +41,11 @@ extension ProxyCore {
             ProxySnapshot(registration, reader, $0, after: proxy.snapshot)
         }
         if self.awaitsKeys(of: snapshot, at: id) { return }
-        if registration.kind == .sidecar, !snapshot.exports.isEmpty, self.peers.callees.insert(id).inserted {
+        // Envoy drains a listener that begins to read server names. So a new one does that at once if there are peers.
+        let isNew: Bool = proxy.snapshot == nil && self.chains[id] == nil
+        if registration.kind == .sidecar, !snapshot.exports.isEmpty || isNew && self.peers.exist,
+            self.peers.callees.insert(id).inserted
+        {
             self.work.isUnsaved = true
         }
         self.exposeChecks(of: proxy.registration, in: &snapshot)

@@ -74,14 +74,21 @@ extension ProxyCore {
         }
     }
 
-    func isSilent(_ target: MeshCluster.Target) -> Bool { self.catalog.silent.contains(target.service.datacenter) }
+    func isSilent(_ target: MeshCluster.Target) -> Bool {
+        self.catalog.silent.contains(target.service.datacenter) || self.isCut(GatewayPath(to: target))
+    }
+
+    func health(of target: MeshCluster.Target, _ endpoints: TargetEndpoints) -> TargetHealth {
+        TargetHealth(
+            hasInstance: !endpoints.own.isEmpty || !endpoints.gateways.isEmpty, isSilent: self.isSilent(target))
+    }
 
     /// A silent datacenter may be gone. So it keeps its last endpoints only while no later target can take the calls.
     func skipSilentTargets(in groups: inout [TargetEndpoints], _ targets: [MeshCluster.Target]) {
-        let last: Int? = groups.indices.last {
-            !self.isSilent(targets[$0]) && !(groups[$0].own.isEmpty && groups[$0].gateways.isEmpty)
+        let health: [TargetHealth] = zip(targets, groups).map { self.health(of: $0, $1) }
+        for position in 0..<(health.lastIndex(of: .healthy) ?? 0) where health[position] == .unknown {
+            groups[position] = ([], [])
         }
-        for position in 0..<(last ?? 0) where self.isSilent(targets[position]) { groups[position] = ([], []) }
     }
 
     func awaitsFarInstances(_ cluster: String) -> Bool {
@@ -118,22 +125,33 @@ extension ProxyCore {
             } else {
                 registry.health(ofService: name).value.filter { $0.service.kind.isEmpty && !$0.service.isMeshNative }
             }
-        let isFar: Bool = topic.datacenter != nil
-        let instances: [CatalogService.Instance] = rows.compactMap { CatalogService.Instance($0, isFar: isFar) }
-        self.catalog.far[topic] = FarView(registry: registry, instances: instances)
-        if Place.peer(of: topic.datacenter) != nil, let row = rows.first {
+        let (isFar, isPeer): (Bool, Bool) = (topic.datacenter != nil, Place.peer(of: topic.datacenter) != nil)
+        // The rows of a peer's service have the addresses of its gateways, and only show that it has an instance.
+        let takesNames: Bool = isPeer || isFar && topic.local == .meshGateways
+        var view: FarView = .init(registry: registry)
+        var instances: [CatalogService.Instance] = rows.compactMap {
+            CatalogService.Instance($0, isFar: isFar, takesName: takesNames)
+        }
+        if takesNames, topic.local == .meshGateways { instances = self.resolving(instances, of: topic) }
+        if isPeer, let row = rows.first {
             let own: String = self.identity.advertiseAddress
-            self.catalog.far[topic]?.instances = instances.compactMap { $0.imported(at: own) }
+            instances = instances.compactMap { $0.instance.hasName ? $0 : $0.imported(at: own) }
             let block: JSONValue? = try? JSONValue.parse(row.service.proxyJSON)
             let text: String = block?.fields["Config"]?.fields["protocol"]?.text ?? ""
-            self.catalog.far[topic]?.spoken = ServiceProtocol(rawValue: text) ?? .tcp
+            view.spoken = ServiceProtocol(rawValue: text) ?? .tcp
         }
+        view.instances = instances
+        self.catalog.far[topic] = view
+        if takesNames { return }
         self.reportHostNames(
             among: rows.map { $0.translated(if: isFar) }, of: name.isEmpty ? rows.first?.service.name ?? "" : name,
             as: .farInstances(topic))
     }
 
     func keepFarViews(in views: inout CachedViews) {
+        let earlier: [String: [String]] = self.isSettling ? self.saved.gatewayAddresses ?? [:] : [:]
+        let addresses: [String: [String]] = self.catalog.addresses.merging(earlier) { new, _ in new }
+        if !addresses.isEmpty { views.gatewayAddresses = addresses }
         if let registry = self.catalog.far[.meshGateways]?.registry { views.keep(registry, of: .meshGateways) }
         var places: Set<String> = self.datacenters.union(self.peers.bundles.keys.map { Place.of(peer: $0) })
         // The bundles are read once the trust domain is known.

@@ -109,6 +109,7 @@ extension ProxyCore {
         self.clear(.endpoints(cluster))
         self.clear(.meshGateways(cluster))
         self.setNames([], far: [], of: cluster)
+        self.followPaths(to: [], [], of: cluster)
     }
 
     private mutating func filter(_ target: MeshCluster.Target, of cluster: String) -> InstanceFilter {
@@ -215,6 +216,7 @@ extension ProxyCore {
         }
         var groups = self.endpoints(of: destination, named: cluster, visibility, among: candidates)
         problems.formUnion(self.useMeshGateways(in: &groups, of: cluster, visibility))
+        if !visibility.isLimited { self.followPaths(to: destination.targets, groups, of: cluster) }
         self.skipSilentTargets(in: &groups, destination.targets)
         let leading: Int? = self.leadingTarget(among: destination.targets, groups)
         for position in groups.indices where position != leading { groups[position].gateways = [] }
@@ -344,7 +346,9 @@ extension ProxyCore {
         let text =
             position == 0
             ? "a service has a healthy instance again: its traffic returns from the failover target"
-            : "a service has no healthy instance: its traffic goes to a failover target"
+            : silent == nil
+                ? "a service has no healthy instance: its traffic goes to a failover target"
+                : "a service's datacenter does not respond: its traffic goes to a failover target"
         self.direct(.log(.notice, text, details))
     }
 }

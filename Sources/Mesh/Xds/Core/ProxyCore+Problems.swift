@@ -44,6 +44,9 @@ extension ProxyCore {
         /// The instances under one of the catalog's names.
         case instances(String)
         case farInstances(ViewTopic)
+        /// The host name of a far mesh gateway.
+        case host(String)
+        case path(GatewayPath)
     }
 
     /// Logs the problem unless it is known already.
@@ -93,6 +96,8 @@ extension ProxyCore {
         case .filter(let cluster), .filterBudget(let cluster), .endpoints(let cluster), .meshGateways(let cluster):
             proxy.clusters[cluster] != nil
         case .farInstances(let topic): self.catalog.farTopics.users(of: topic).contains { proxy.clusters[$0] != nil }
+        case .host(let name): self.topics(withHost: name).contains { self.concerns(.farInstances($0), id, proxy) }
+        case .path(let path): self.catalog.paths.users(of: path).contains { proxy.clusters[$0] != nil }
         case .instances(let name): self.catalog.names.users(of: name).contains { proxy.clusters[$0] != nil }
         }
     }

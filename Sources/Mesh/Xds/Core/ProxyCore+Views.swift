@@ -24,6 +24,14 @@ extension ProxyCore {
         var far: [ViewTopic: FarView] = [:]
         /// The datacenters with mesh gateways whose rows are no longer confirmed.
         var silent: Set<String> = []
+        /// The host names of the mesh gateways of each datacenter and peer.
+        var hosts: Needs<String> = .init()
+        /// The last known addresses of these names.
+        var addresses: [String: [String]] = [:]
+        /// The paths that each cluster probes.
+        var paths: Needs<GatewayPath> = .init()
+        /// The gateways at which these paths begin.
+        var firstHops: [GatewayPath: [MeshInstance.Place]] = [:]
     }
 
     /// Keeps the reason why a topic is unknown. Nil means that a state has come again.

@@ -184,10 +184,17 @@ public struct ProxyCore: Sendable {
         case .far(let topic):
             (self.catalog.far[topic], self.problems.views[topic]) = (nil, nil)
             self.clear(.farInstances(topic))
+            self.follow(hosts: [], of: topic)
             if case .far(.meshGateways, let datacenter) = topic { self.catalog.silent.remove(datacenter) }
         case .query(let call):
             self.queryResults[call] = nil
             self.clear(.query(call))
+        case .host(let name):
+            self.catalog.addresses[name] = nil
+            self.clear(.host(name))
+        case .path(let path):
+            self.catalog.firstHops[path] = nil
+            self.clear(.path(path))
         case .directory: (self.catalog.directory, self.problems.views[.meshNames]) = (nil, nil)
         case .overview: (self.catalog.overview, self.problems.views[.services]) = (nil, nil)
         case .tokenKeys(let keys):

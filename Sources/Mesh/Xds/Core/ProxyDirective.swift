@@ -43,4 +43,8 @@ public enum ProxySource: Hashable, Sendable {
     case tokenKeys(TokenProvider.Keys)
     /// The result of a prepared query.
     case query(QueryCall)
+    /// The addresses of a far mesh gateway's host name.
+    case host(String)
+    /// Whether a failover target responds through its mesh gateways.
+    case path(GatewayPath)
 }

@@ -65,13 +65,14 @@ public struct MeshGateway: Sendable, Equatable {
         }
         var seen: Set<String> = []
         for service in facts.services {
+            let subsetForPeers: String = registry.instanceGroup(forPeersOf: service).name
             // Envoy would read `*` as a pattern.
             for (name, target) in Self.targets(of: service, registry, facts)
             where !name.contains("*") && seen.insert(name).inserted {
                 // Only linked datacenters need this name. It tells anybody that the service exists.
                 let names: [String] = facts.linked.isEmpty ? [] : [name]
                 var exports: [String] = []
-                if target.subset.isEmpty, target.port.isEmpty, entrance == .own || entrance == .shared {
+                if target.subset == subsetForPeers, target.port.isEmpty, entrance == .own || entrance == .shared {
                     exports = facts.importers(of: service).map { $0.inboundName(of: service, in: facts.trustDomain) }
                 }
                 self.add(

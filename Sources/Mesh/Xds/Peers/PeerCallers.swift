@@ -14,6 +14,8 @@ extension ProxySnapshot {
         var peer: PeerBundle
         var serverName: String
         var rules: DestinationRules
+        /// The `DefaultSubset`, or "". Only a terminating gateway chooses instances.
+        var subset: String = ""
     }
 
     mutating func addExports(_ reader: PolicyReader, _ facts: MeshFacts) {
@@ -21,11 +23,13 @@ extension ProxySnapshot {
         let services: [String] =
             self.registration.kind == .sidecar ? [self.identity.service] : self.represented.sorted()
         for service in services {
+            let subset: String =
+                self.registration.kind == .sidecar ? "" : reader.registry.instanceGroup(forPeersOf: service).name
             for peer in facts.importers(of: service) {
                 self.exports.append(
                     Export(
                         service: service, peer: peer, serverName: peer.inboundName(of: service, in: facts.trustDomain),
-                        rules: reader.rules(toward: service, fromPeer: peer.name)))
+                        rules: reader.rules(toward: service, fromPeer: peer.name), subset: subset))
             }
         }
     }

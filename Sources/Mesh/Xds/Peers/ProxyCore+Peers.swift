@@ -19,7 +19,7 @@ extension ProxyCore {
         var bundles: [String: PeerBundle] = [:]
         /// The secret of each bundle, by name.
         var roots: [String: EncodedResource] = [:]
-        /// The ids of the sidecars that have ever had a peer's filter chain: see `ProxySnapshot.readsServerNames`.
+        /// The ids of the sidecars that are ready for a peer's filter chain: see `ProxySnapshot.readsServerNames`.
         var callees: Set<String> = []
     }
 

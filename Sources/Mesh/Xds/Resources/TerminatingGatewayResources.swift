@@ -15,10 +15,12 @@ extension ProxySnapshot {
         for service in services {
             set.insert(.cluster, try self.cluster(service))
             chains.append(try self.chain(to: service, for: nil, &set))
-            // Peers know no subsets and no single addresses.
+            // Peers can't name a subset or a single address.
             let identity: ServiceIdentity = service.identity
-            guard service.cluster.serverName == MeshName.cluster(identity) else { continue }
-            for export in self.exports where export.service == identity.service {
+            for export in self.exports
+            where export.service == identity.service
+                && sameName(service.cluster.serverName, MeshName.serverName(identity, subset: export.subset))
+            {
                 chains.append(try self.chain(to: service, for: export, &set))
             }
         }

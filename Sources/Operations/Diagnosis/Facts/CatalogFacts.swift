@@ -43,7 +43,11 @@ public struct CatalogFacts: Sendable, Equatable, Codable {
 
     public init() {}
 
-    public init(_ registry: Registry, datacenter: String) {
+    /// - Parameter far: as for `DeadRoute.all`.
+    public init(
+        _ registry: Registry, datacenter: String,
+        far: @escaping (DiscoveryChain.Target) -> TargetHealth = { _ in .unknown }
+    ) {
         self.nodes = registry.allNodes().value.compactMap { node in
             registry.check(Registry.agentCheckID, onNode: node.name).map {
                 Node(
@@ -53,6 +57,6 @@ public struct CatalogFacts: Sendable, Equatable, Codable {
         }
         self.permissive = registry.permissiveServices
         self.rules = registry.ruleRemarks
-        self.deadRoutes = DeadRoute.all(in: registry, datacenter: datacenter)
+        self.deadRoutes = DeadRoute.all(in: registry, datacenter: datacenter, far: far)
     }
 }

@@ -1,7 +1,5 @@
 import APIModel
 import AccessPolicy
-import CatalogFilters
-import Filter
 import JSON
 import MeshPolicy
 import Registry
@@ -29,8 +27,11 @@ public struct DeadRoute: Sendable, Equatable, Codable {
             ? caller.permits(.read(.mesh)) : self.services.allSatisfy { caller.permits(.read(.service, $0)) }
     }
 
-    static func all(in registry: Registry, datacenter: String) -> [DeadRoute] {
-        var search: Search = Search(registry, datacenter: datacenter)
+    /// - Parameter far: judges a target in another datacenter or at a peer. It is asked only if no earlier target is healthy.
+    public static func all(
+        in registry: Registry, datacenter: String, far: @escaping (DiscoveryChain.Target) -> TargetHealth
+    ) -> [DeadRoute] {
+        var search: Search = .init(registry, datacenter: datacenter, far: far)
         let callers: [String: String] = search.callers
         let routed: [String] = Search.kinds.flatMap { registry.documents($0.rawValue).value.map(\.name) }
         let names: [String] = Set(routed).union(callers.keys).sorted()
@@ -46,9 +47,11 @@ private struct Search {
 
     private let registry: Registry
     private let datacenter: String
+    private let far: (DiscoveryChain.Target) -> TargetHealth
     private var chains: DiscoveryChains
 
-    init(_ registry: Registry, datacenter: String) {
+    init(_ registry: Registry, datacenter: String, far: @escaping (DiscoveryChain.Target) -> TargetHealth) {
+        self.far = far
         self.registry = registry
         self.datacenter = datacenter
         self.chains = DiscoveryChains(registry, ChainView(datacenter: datacenter, trustDomain: "consul"))
@@ -103,7 +106,7 @@ private struct Search {
         return self.resolvers(of: chain, from: chain.start, takesRest: isRegistered).compactMap { resolver, isSplit in
             guard let target = chain.targets[resolver.target] else { return nil }
             let targets: [DiscoveryChain.Target] = [target] + resolver.failover.compactMap { chain.targets[$0] }
-            if targets.contains(where: { self.isServed($0, needsMesh: caller != nil) }) { return nil }
+            if targets.contains(where: { self.health(of: $0, needsMesh: caller != nil) != .unhealthy }) { return nil }
             let isItself: Bool = target.service.asciiLowercased == service
             // Settings may be written before their service is deployed.
             if case .resolver = chain.start, isItself, !isRegistered, caller == nil { return nil }
@@ -147,26 +150,15 @@ private struct Search {
     }
 
     /// - Parameter needsMesh: false if nobody is known to call the target. Then its sidecars may be still to come.
-    private func isServed(_ target: DiscoveryChain.Target, needsMesh: Bool) -> Bool {
-        if target.isExternal || target.peer != nil { return true }
-        guard target.datacenter.asciiLowercased == self.datacenter.asciiLowercased else { return false }
-        // As for proxies, a filter that can't be read or is too costly takes no instance.
-        func someFit(_ instances: [ServiceHealth]) -> Bool {
-            let healthy: [ServiceHealth] = instances.filter { $0.getsCalls(onlyPassing: target.takesOnlyPassing) }
-            if target.filter.isEmpty || healthy.isEmpty { return !healthy.isEmpty }
-            let fitting: [ServiceHealth]? = try? FilterSchema.health.select(
-                healthy, by: FilterExpression(target.filter)
-            ) { $0 }
-            return fitting?.isEmpty == false
+    private func health(of target: DiscoveryChain.Target, needsMesh: Bool) -> TargetHealth {
+        if target.isExternal { return .unknown }
+        guard target.datacenter.asciiLowercased == self.datacenter.asciiLowercased else { return self.far(target) }
+        var rows: TargetRows = .init(endpoints: self.registry.meshEndpoints(of: target.service).value)
+        let isOutside: Bool = !needsMesh && rows.endpoints.isEmpty
+        if isOutside || rows.hasTerminatingGateway {
+            rows.plain = self.registry.health(ofService: target.service).value
+            rows.hasDestination = self.registry.serviceSettings(target.service).value.destination != nil
         }
-        func isGateway(_ instance: ServiceHealth) -> Bool {
-            instance.service.kind == ConfigEntry.Kind.terminatingGateway.rawValue
-        }
-        let endpoints: [ServiceHealth] = self.registry.meshEndpoints(of: target.service).value
-        if someFit(endpoints.filter { !isGateway($0) }) { return true }
-        let hasGateway: Bool = endpoints.contains { isGateway($0) && $0.getsCalls() }
-        guard hasGateway || !needsMesh && endpoints.isEmpty else { return false }
-        return someFit(self.registry.health(ofService: target.service).value)
-            || self.registry.serviceSettings(target.service).value.destination != nil
+        return TargetHealth(hasInstance: isOutside ? rows.hasPlainInstance(of: target) : rows.hasInstance(of: target))
     }
 }
