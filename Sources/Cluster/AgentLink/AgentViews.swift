@@ -40,6 +40,15 @@ public final class AgentViews: FollowedViews {
         (self.saves, self.saveNotice) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     }
 
+    /// Call it before `start`. Readers that wait already look again.
+    public func restore(_ saved: SavedViews) {
+        self.state.withLock { state in
+            state.known = KnownViews(self.settings, restoring: saved, at: SystemClock.now())
+            state.changes = state.changes.next
+            self.hub.publish([], at: state.changes, everything: true)
+        }
+    }
+
     public func start(_ ask: @escaping Ask) { self.state.withLock { $0.ask = ask } }
 
     public func stop() {

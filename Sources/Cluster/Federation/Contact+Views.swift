@@ -56,7 +56,9 @@ extension Contact: FarCatalog {
     }
 
     /// Chooses the server for the views, and confirms them once a second. Runs until the contact is closed.
-    func follow() async {
+    func follow(savingIn files: FarViewFiles?) async {
+        if let saved = await files?.load(self.link) { self.followed.restore(saved) }
+        async let _: Void = self.saveViews(in: files)
         self.followed.start { [weak self] request, timeout async throws(ClusterError) in
             guard let self else { throw .shuttingDown }
             return try await self.ask(request.view, timeout: timeout)
@@ -77,6 +79,13 @@ extension Contact: FarCatalog {
             }
             if address != nil, self.followed.size.views > 0 { await self.confirmViews() }
             try? await Task.sleep(nanoseconds: address == nil ? 200_000_000 : Reachability.interval.rawValue)
+        }
+    }
+
+    private func saveViews(in files: FarViewFiles?) async {
+        guard let files else { return }
+        for await _ in self.followed.saves where !self.isClosed {
+            await files.save(self.followed.save(), of: self.link)
         }
     }
 

@@ -35,7 +35,7 @@ final class Contact: Sendable {
     private let record: Record
     private let state: Mutex<State> = Mutex(State())
 
-    init(_ link: Link, _ ports: any FederationPorts, access: AccessMode, logger: Logger) {
+    init(_ link: Link, _ ports: any FederationPorts, access: AccessMode, files: FarViewFiles?, logger: Logger) {
         let record = Record(link)
         (self.record, self.ports) = (record, ports)
         self.pool = ports.pool(for: LinkTrust { peer in record.link.withLock { $0.refusal(of: peer) } })
@@ -43,7 +43,7 @@ final class Contact: Sendable {
         logger[metadataKey: "remote"] = "\(link.name)"
         self.followed = AgentViews(Self.viewSettings, group: self.pool.group, logger: logger)
         self.access = access
-        if !link.isSuspended { Task.detached { await self.follow() } }
+        if !link.isSuspended { Task.detached { await self.follow(savingIn: files) } }
     }
 
     var link: Link { self.record.link.withLock { $0 } }

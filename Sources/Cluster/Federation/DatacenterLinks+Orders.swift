@@ -2,6 +2,7 @@ import Certificates
 import ClusterAPI
 import JSON
 import Logging
+import MeshPolicy
 import Protocol
 import Registry
 import Replication
@@ -22,7 +23,10 @@ extension DatacenterLinks {
         try await self.change(store) { membership throws(ClusterError) in
             try membership.invite(name, id: token.id, until: expiry, now: now)
         }
-        return DatacenterInvitation(name: name, token: token.text, expires: RFC3339.format(second: Int(expiry)))
+        var invitation: DatacenterInvitation = .init(
+            name: name, token: token.text, expires: RFC3339.format(second: Int(expiry)))
+        if self.contacts.isEmpty { invitation.warning = self.ports.currentView?.registry.callsCutByLink }
+        return invitation
     }
 
     /// The primary stores the link first. If this side then fails, the same token finishes the join.
@@ -105,16 +109,19 @@ extension DatacenterLinks {
         return link
     }
 
-    /// A node that is configured with the other datacenter's name would answer for it.
+    /// An agent that is configured with the other datacenter's name would answer for it.
     private func demandFree(_ name: String) async throws(ClusterError) {
         if name == self.name { throw .refused(.conflict, "the name \(name) is taken by this datacenter itself") }
         let registry: Registry = try await self.ports.view(.default, timeout: .seconds(10)).registry
-        if let node = registry.allNodes().value.first(where: { $0.datacenter == name }) {
+        for node in registry.allNodes().value
+        where node.datacenter == name && registry.check(Registry.agentCheckID, onNode: node.name) != nil {
             throw .refused(.conflict, "the name \(name) is taken: the node \(node.name) here has it as its datacenter")
         }
     }
 
     func find(_ link: Link) async throws(ClusterError) -> String {
-        try await self.ports.find(link, advice: "The servers of both must reach each other's server port")
+        let advice: String =
+            "The servers of both must reach each other's server port. Behind NAT, set advertise_addr_wan, or use -address"
+        return try await self.ports.find(link, advice: advice)
     }
 }

@@ -1,6 +1,7 @@
 import ClusterAPI
 import FoundationEssentials
 import Logging
+import MeshPolicy
 import Protocol
 import Registry
 import Replication
@@ -23,10 +24,16 @@ final class Sharing: Sendable {
     let service: CopyService
     let follower: CopyFollower
     let offers: Mutex<[PrimaryService: PrimaryService.Responder]>
-    let ports: Mutex<(any SharingPorts)?> = Mutex(nil)
+    let others: Others = .init()
+
+    final class Others: Sendable {
+        let ports: Mutex<(any SharingPorts)?> = Mutex(nil)
+    }
 
     init(_ server: any ServerAPI, access: AccessMode, logger: Logger) {
-        let service = CopyService(server, hasAccessControl: access != .off)
+        let service = CopyService(server, hasAccessControl: access != .off) { [others = self.others] state in
+            others.ports.withLock { $0 }?.isMigrating(state) ?? true
+        }
         self.service = service
         self.follower = CopyFollower(server, hasAccessControl: access != .off, logger: logger)
         self.offers = Mutex([.copy: service.answer])
@@ -63,7 +70,8 @@ extension Contact: PrimaryLink {
 extension DatacenterLinks {
     /// Runs until cancelled.
     public func keepCopy(_ others: any SharingPorts) async {
-        self.sharing.ports.withLock { $0 = others }
+        self.sharing.others.ports.withLock { $0 = others }
+        async let _: Void = RevokedTokens.keep(at: self.ports, leads: { self.ports.isLeader }, logger: self.logger)
         await self.sharing.follower.run(
             over: self, leads: { self.ports.isLeader && self.known?.membership.successor == nil },
             keepState: others.keepState)
@@ -117,7 +125,7 @@ extension DatacenterLinks {
             reason = "\(successor.name) was promoted to be the primary: \(CopyFollower.remedy)"
         } else if status == nil, let primary = membership.primary {
             // The mirror of Consul writes the shared records until the finish.
-            if let others = self.sharing.ports.withLock({ $0 }), let state = self.ports.currentView?.registry,
+            if let others = self.sharing.others.ports.withLock({ $0 }), let state = self.ports.currentView?.registry,
                 others.isMigrating(state)
             {
                 return nil
@@ -161,7 +169,7 @@ extension DatacenterLinks {
     func firstPosition(of primary: String, replaces: Bool) async throws(ClusterError) -> CopyPosition? {
         let state: Registry = try await self.ports.view(.default, timeout: .seconds(10)).registry
         if state.primaryDatacenter == primary { return nil }
-        if let others = self.sharing.ports.withLock({ $0 }), others.isMigrating(state),
+        if let others = self.sharing.others.ports.withLock({ $0 }), others.isMigrating(state),
             let wanted = others.primaryOfConsul(state)
         {
             if wanted == primary { return nil }
@@ -173,10 +181,11 @@ extension DatacenterLinks {
         var own: [String] = CopyFollower.ownRecords(in: state).lines
         if try self.demandNoMigration().isAuthorityInUse(state) { own.insert("the mesh's CA and trust domain", at: 0) }
         guard replaces || own.isEmpty else {
-            let lines: [String] =
+            var lines: [String] =
                 ["The records of \(primary) would replace these of \(self.name):"] + own.map { "  " + $0 } + [
                     "Create those that you need in \(primary), then join with -replace. Keys and the catalog stay. Local tokens stay without these policies and roles."
                 ]
+            if let cut = state.callsCutByLink { lines.append("Also, \(cut).") }
             throw .refused(.conflict, lines.joined(separator: "\n"))
         }
         return CopyPosition(primary: primary, replaces ? .replacing : .joining)
@@ -184,7 +193,7 @@ extension DatacenterLinks {
 
     @discardableResult
     func demandNoMigration() throws(ClusterError) -> any SharingPorts {
-        guard let others = self.sharing.ports.withLock({ $0 }), let view = self.ports.currentView else {
+        guard let others = self.sharing.others.ports.withLock({ $0 }), let view = self.ports.currentView else {
             throw .noLeader
         }
         if others.isMigrating(view.registry) { throw .refused(.conflict, "finish the migration from Consul first") }

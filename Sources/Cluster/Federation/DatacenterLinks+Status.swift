@@ -10,6 +10,15 @@ extension DatacenterLinks: DatacenterAPI {
 
     public var names: [String] { self.nearestFirst.map(\.link).filter { !$0.isSuspended }.map(\.name) }
 
+    public var unreached: [String] {
+        self.contacts.filter { contact in
+            let reach: Reachability = contact.reach
+            let state: DatacenterStatus.State = reach.state(at: SystemClock.now())
+            return contact.link.isSuspended || state == .failing || state == .leaderless
+                || reach.best?.holdsCopy == true
+        }.map(\.link.name).sorted()
+    }
+
     public func forwarder(to name: String) -> (any HTTPForwarder)? { self.known?.contacts[name].map(FarCall.init) }
 
     public var statuses: [DatacenterStatus] {
@@ -30,16 +39,23 @@ extension DatacenterLinks: DatacenterAPI {
             let alive: [String] = (reach.best?.own.servers ?? []).filter { server in
                 // Without a leader, that catalog does not change.
                 status.state == .leaderless && link.addresses.isEmpty
-                    ? reach.usable.contains(server.address) : server.isAlive
+                    ? server.addresses.contains(where: reach.usable.contains) : server.isAlive
             }.map(\.id)
             status.servers = link.servers.map {
-                DatacenterStatus.Server(name: $0.name, id: $0.id, address: $0.address, isAlive: alive.contains($0.id))
+                var server: DatacenterStatus.Server = $0
+                server.isAlive = alive.contains(server.id)
+                return server
             }
             status.roundTripMs = reach.roundTrip.map { Double($0.rawValue / 1000) / 1000 }
             status.lastContactMs = reach.lastContact.map { now.since($0).rawValue / 1_000_000 }
+            // One address of each server is enough.
+            let reached: [DatacenterStatus.Server] = link.servers.filter {
+                $0.addresses.contains(where: reach.usable.contains)
+            }
             status.lastError =
                 link.isSuspended
-                ? "only a restored backup had this link: serai datacenter resume \(link.name) opens it" : reach.failure
+                ? "only a restored backup had this link: serai datacenter resume \(link.name) opens it"
+                : reach.failure(besides: reached.flatMap(\.addresses))
             if let there = reach.best.flatMap({ AccessMode(rawValue: $0.access) }), there != self.access {
                 status.warnings = ["\(link.name) has \(there.words), but \(self.name) has \(self.access.words)"]
             }

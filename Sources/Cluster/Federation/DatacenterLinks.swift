@@ -34,11 +34,12 @@ public final class DatacenterLinks: Sendable {
     let access: AccessMode
     let logger: Logger
     let sharing: Sharing
+    private let files: FarViewFiles?
     private let last: Mutex<Known?> = Mutex(nil)
     private let warnings = LogThrottle()
 
-    public init(_ ports: any FederationPorts, access: AccessMode, logger: Logger) {
-        (self.ports, self.access, self.logger) = (ports, access, logger)
+    public init(_ ports: any FederationPorts, access: AccessMode, files: FarViewFiles? = nil, logger: Logger) {
+        (self.ports, self.access, self.files, self.logger) = (ports, access, files, logger)
         self.sharing = Sharing(ports, access: access, logger: logger)
     }
 
@@ -68,7 +69,7 @@ public final class DatacenterLinks: Sendable {
                 let stays: Bool = old?.id == link.id && old?.isSuspended == link.isSuspended
                 let contact: Contact =
                     (stays ? former.removeValue(forKey: link.name) : nil)
-                    ?? Contact(link, self.ports, access: self.access, logger: self.logger)
+                    ?? Contact(link, self.ports, access: self.access, files: self.files, logger: self.logger)
                 contact.update(link)
                 next.contacts[link.name] = contact
             }
@@ -109,6 +110,9 @@ public final class DatacenterLinks: Sendable {
             }
             let contacts: [Contact] = self.contacts
             for contact in contacts { contact.adjustProbes() }
+            if let known, known.version != .max, self.ports.currentView?.reading({ $0.hasLinksDocument }) == true {
+                await self.files?.removeAll(besides: known.membership.links)
+            }
             self.sharing.service.forget(unusedFor: contacts.isEmpty ? .zero : .seconds(120))
             if !contacts.isEmpty { targets.follow(at: self) }
             failing = self.logChanges(since: failing)

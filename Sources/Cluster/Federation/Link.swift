@@ -27,7 +27,7 @@ public struct Link: Codable, Sendable, Equatable {
     }
 
     /// Where its servers are called.
-    var dialed: [String] { self.addresses.isEmpty ? self.servers.map(\.address) : self.addresses }
+    var dialed: [String] { self.addresses.isEmpty ? self.servers.flatMap(\.addresses) : self.addresses }
 
     public func admits(_ peer: LinkPeer) -> Bool { peer.cluster == self.cluster && self.pins.contains(peer.pin) }
 
@@ -59,6 +59,7 @@ public struct Link: Codable, Sendable, Equatable {
     public var isWellFormed: Bool {
         Self.isName(self.name) && (1...2).contains(self.pins.count)
             && Self.areAddresses(self.addresses) && Self.areAddresses(self.servers.map(\.address))
+            && Self.areAddresses(self.servers.compactMap(\.wanAddress))
             && ([self.id, self.cluster] + self.pins + self.servers.flatMap { [$0.name, $0.id] }).allSatisfy {
                 $0.utf8.count <= 128 && $0.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F }
             }

@@ -70,7 +70,12 @@ struct Reachability: Sendable {
     var roundTrip: Nanoseconds? { self.endpoints.values.filter { $0.response != nil }.map(\.roundTrip).min() }
 
     /// A server that has refused says more than one that is down, so the longest text is the best guess.
-    var failure: String { self.endpoints.values.map { ($0.failure.count, $0.failure) }.max(by: <)?.1 ?? "" }
+    var failure: String { self.failure(besides: []) }
+
+    func failure(besides ignored: [String]) -> String {
+        self.endpoints.filter { !ignored.contains($0.key) }.map { ($0.value.failure.count, $0.value.failure) }
+            .max(by: <)?.1 ?? ""
+    }
 
     func rosterVersion(at address: String) -> UInt64 {
         self.endpoints[address]?.response.flatMap { $0.roster == nil ? nil : $0.rosterVersion } ?? 0

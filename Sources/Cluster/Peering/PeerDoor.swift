@@ -115,14 +115,15 @@ public struct PeerDoor: LinkHandler {
         }
         do throws(ClusterError) {
             guard self.peerings.isEnabled else { throw Peerings.disabled }
-            let records: [PeeringRecord] = try await self.peerings.ports.view(.default, timeout: .seconds(4)).registry
-                .peeringRecords
+            let registry: Registry = try await self.peerings.ports.view(.default, timeout: .seconds(4)).registry
+            let records: [PeeringRecord] = registry.peeringRecords
             let record: PeeringRecord? = records.first {
                 $0.id == request.target && $0.link?.cluster == peer.cluster && !$0.isEnded
             }
             switch method {
             case .establish: return PeerResponse(linkMessage: try await self.admit(request, from: peer, among: records))
-            case .exists: return PeerResponse(linkMessage: record != nil)
+            case .exists:
+                return PeerResponse(linkMessage: !registry.hasDeleted(peering: request.target, with: peer.cluster))
             case .end:
                 guard let record, record.link?.admits(peer) == true else {
                     return PeerResponse(linkMessage: NoContent())

@@ -7,7 +7,7 @@ import Transport
 public enum PeerMethod: String, CaseIterable, Sendable {
     /// `PeeringToken` → `PeerFacts`, of a visitor.
     case establish = "PEER-ESTABLISH"
-    /// A visitor asks whether the peering with the target as its id exists.
+    /// A visitor asks about the peering with the target as its id. The response is false only if that was deleted.
     case exists = "PEER-EXISTS"
     /// A visitor has deleted its side of the peering with the target as its id. The body is the id of that side, or empty.
     case end = "PEER-END"

@@ -5,7 +5,6 @@ import Logging
 import MeshCA
 import Protocol
 import Registry
-import Synchronization
 import Transport
 import Units
 
@@ -82,47 +81,6 @@ extension Peerings {
         _ = try? await self.channels?[name]?.imports.confirmedView(of: .services)
     }
 
-    public func delete(_ name: String, _ store: DocumentStore) async throws(ClusterError) {
-        var deleted: PeeringRecord?
-        try await self.change(name, store, deletesUnreadable: true) { stored, _ in deleted = stored.take() }
-        // A peer that dials finds out by itself.
-        guard let deleted, deleted.dials, deleted.isOpen, self.isEnabled, let link = deleted.link else { return }
-        let request: PeerRequest = PeerMethod.end.request(link.id, body: Array(deleted.id.utf8))
-        do throws(ClusterError) {
-            let _: NoContent = try await self.visit(link, as: name, request)
-        } catch {
-            self.logger.warning(
-                "a deleted peer was not told, and keeps its last rows. This server tries again for a day, unless it restarts",
-                metadata: ["peer": "\(name)", "reason": "\(error)"])
-            let task: Task<Void, Never> = Task.detached { await self.repeatEndNotice(request, to: link, as: name) }
-            self.endNotices.withLock { tasks in
-                tasks.append(task)
-                if tasks.count > 64 { tasks.removeFirst().cancel() }
-            }
-        }
-    }
-
-    private func repeatEndNotice(_ request: PeerRequest, to link: Link, as name: String) async {
-        let end: Instant = SystemClock.now() + .seconds(24 * 3600)
-        var delay: Nanoseconds = .seconds(1)
-        while SystemClock.now() < end {
-            await Channel.pause(delay)
-            if Task.isCancelled { return }
-            do throws(ClusterError) {
-                let registry: Registry = try await self.ports.view(.default, timeout: .seconds(10)).registry
-                // The clusters may be peers again.
-                if registry.peeringRecords.contains(where: { $0.link?.cluster == link.cluster }) { return }
-                let _: NoContent = try await self.visit(link, as: name, request)
-                self.logger.notice("a deleted peer was told", metadata: ["peer": "\(name)"])
-                return
-            } catch {
-                delay = min(Nanoseconds(2 * delay.rawValue), Nanoseconds.seconds(60))
-            }
-        }
-        self.logger.warning(
-            "a deleted peer was not reached for a day: delete the peering there", metadata: ["peer": "\(name)"])
-    }
-
     public func resume(_ name: String, _ store: DocumentStore) async throws(ClusterError) {
         try self.check(name)
         try await self.change(name, store) { stored, _ throws(ClusterError) in
@@ -143,7 +101,7 @@ extension Peerings {
         _ = self.channels
     }
 
-    private func visit<Message: Decodable>(_ link: Link, as name: String, _ request: PeerRequest)
+    func visit<Message: Decodable>(_ link: Link, as name: String, _ request: PeerRequest)
         async throws(ClusterError) -> Message
     {
         var link: Link = link
@@ -203,7 +161,7 @@ extension FederationPorts {
         (facts.link.keyStep, facts.storedPins) = (authority.trustStep, record.link?.pins ?? [])
         facts.link.addresses = addresses ?? record.used?.addresses ?? []
         if !record.dials, facts.link.addresses.isEmpty {
-            facts.link.addresses = self.ownServers.prefix(Link.addressesMax).map(\.address).sorted()
+            facts.link.addresses = Set(self.ownServers.flatMap(\.addresses).prefix(Link.addressesMax)).sorted()
         }
         if let mesh = registry.meshRoots {
             (facts.trustDomain, facts.roots) = (mesh.trustDomain, mesh.roots.map(\.certificate))

@@ -17,8 +17,6 @@ public final class Peerings: PeeringAPI {
     let isEnabled: Bool
     let logger: Logger
     let warnings = LogThrottle()
-    /// The tasks that tell peers of a deletion, the oldest first.
-    let endNotices: Mutex<[Task<Void, Never>]> = Mutex([])
     private let log: PeeringLog
     private let files: ImportFiles
     /// The version is the index of the documents, and `.max` after the stop.
@@ -55,6 +53,7 @@ public final class Peerings: PeeringAPI {
 
     /// Runs until cancelled. Without peers it only waits for the first one.
     public func run() async {
+        async let _: Void = self.repeatDeletions()
         var failing: Set<String> = []
         while !Task.isCancelled {
             guard let index = self.ports.currentView?.reading({ $0.appliedIndex }), let channels = self.channels else {
@@ -103,7 +102,6 @@ public final class Peerings: PeeringAPI {
     }
 
     public func close() async {
-        for task in self.endNotices.withLock({ $0 }) { task.cancel() }
         guard let channels = self.last.withLock({ exchange(&$0, with: (.max, [:])) })?.channels, !channels.isEmpty
         else { return }
         for channel in channels.values { channel.close(.shuttingDown) }

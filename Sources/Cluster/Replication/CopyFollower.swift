@@ -105,15 +105,21 @@ public final class CopyFollower: Sendable {
         }
         transfers += 1
         let plan: CopyPlan = try await self.plan(for: state, request, first, over: link)
-        guard let after = plan.position else {
+        guard var after = plan.position else {
             transfers = 0
             return self.surroundings.now().since(asked) > .seconds(1)
+        }
+        let pieces: [[UInt8]] = after.phase == .held ? [] : plan.pieces()
+        if after.phase == .held, before.phase == .following,
+            let point = try await self.equalPoint(to: state, over: link)
+        {
+            after = CopyPosition(primary: before.primary, .following, point: point)
+            self.logger.notice("the primary has another past, but the same shared records: the copy goes on")
         }
         if after.phase == .following, before.phase == .replacing {
             let path: String = try await keepState()
             self.logger.notice("the state before the primary's records is kept", metadata: ["file": "\(path)"])
         }
-        let pieces: [[UInt8]] = after.phase == .held ? [] : plan.pieces()
         var staged: [UInt64] = []
         for piece in pieces.dropLast() {
             staged.append(try await self.write(plan.staging(piece, number: staged.count), from: before.primary))
@@ -126,6 +132,15 @@ public final class CopyFollower: Sendable {
                 "a global token has replaced a local one with its id or secret", metadata: ["accessor": "\(token)"])
         }
         return true
+    }
+
+    /// The primary's present point, if its records are those of this state. No consent is needed then.
+    private func equalPoint(to state: Registry, over link: any PrimaryLink) async throws(ClusterError) -> CopyPoint? {
+        let request: CopyRequest = self.request(.whole, base: nil)
+        let first: CopyPage = try await self.ask(request, over: link, timeout: .seconds(30))
+        guard first.isOriginal == true else { return nil }
+        let difference: CopyPlan = try await self.plan(for: state, request, first, over: link)
+        return difference.isEmpty ? first.point : nil
     }
 
     /// The request may wait for a change. Nil if an operator has changed the position meanwhile.

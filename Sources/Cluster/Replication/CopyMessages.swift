@@ -39,6 +39,8 @@ public struct CopyPage: Codable, Sendable {
     public var isWhole: Bool = false
     /// The feature level that a cluster needs to obey these records.
     public var level: UInt32 = Registry.linksLevel
+    /// True if the primary changes its past in one step. A mirror of Consul takes several, so equal records prove nothing there.
+    public var isOriginal: Bool?
     public var records: [SharedRecord] = []
     public var next: Rest?
 }

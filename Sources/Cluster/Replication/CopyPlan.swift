@@ -74,14 +74,21 @@ public struct CopyPlan: Sendable {
     /// True if a record is lost that the cluster has now.
     private var losesRecords: Bool { !self.changed.isEmpty || !self.removed.isEmpty }
 
+    /// True if the transfer changes no record.
+    var isEmpty: Bool { self.added.isEmpty && !self.losesRecords }
+
     public func preview(of primary: String) -> CopyPreview {
         // Tokens come last, because they may be too many to name.
         func records(_ documents: [Document]) -> CopyPreview.Records { .init(documents.tokensLast, name: \.label) }
-        return CopyPreview(
+        var preview: CopyPreview = .init(
             primary: primary, point: self.head?.point.description ?? "", added: records(self.added),
             changed: .init(self.changed.tokensLast) {
                 $0.label(replacing: self.state.document($0.kind, namedExactly: $0.name).value)
             }, removed: records(self.removed))
+        let revoked: [String] = (self.added + self.changed).filter { RevokedTokens.contains($0, in: self.state) }.map(
+            \.name)
+        if !revoked.isEmpty { preview.revoked = revoked }
+        return preview
     }
 
     /// The difference as row streams. There is at least one.

@@ -13,12 +13,17 @@ public final class CopyService: Sendable {
     private let server: any ServerAPI
     private let hasAccessControl: Bool
     private let surroundings: ClusterSurroundings
+    private let mirrors: @Sendable (Registry) -> Bool
     private let sources: Mutex<[Reader: (source: CopySource, used: Instant)]> = Mutex([:])
 
     static let longestWait: Nanoseconds = .seconds(20)
 
-    public init(_ server: any ServerAPI, hasAccessControl: Bool, surroundings: ClusterSurroundings = .process) {
-        self.surroundings = surroundings
+    /// - Parameter mirrors: true while the shared records of that state come from Consul.
+    public init(
+        _ server: any ServerAPI, hasAccessControl: Bool, surroundings: ClusterSurroundings = .process,
+        mirrors: @escaping @Sendable (Registry) -> Bool = { _ in false }
+    ) {
+        (self.surroundings, self.mirrors) = (surroundings, mirrors)
         (self.server, self.hasAccessControl) = (server, hasAccessControl)
     }
 
@@ -49,8 +54,9 @@ public final class CopyService: Sendable {
         }
         if let primary = state.primaryDatacenter { throw .refused(.conflict, "the primary is now \(primary)") }
         var source: CopySource = self.sources.withLock { $0[reader]?.source } ?? CopySource()
-        let page: CopyPage = try source.page(
+        var page: CopyPage = try source.page(
             for: request, in: state, self.server.tokenSecrets, id: self.surroundings.random(.max - 1))
+        page.isOriginal = !self.mirrors(state)
         if request.purpose != .point { self.sources.withLock { $0[reader] = (source, self.surroundings.now()) } }
         return (page, state.lineage.watch, state.appliedIndex)
     }

@@ -38,10 +38,17 @@ extension Server {
     public var ownServers: [DatacenterStatus.Server] {
         let registry: Registry = self.registry
         return self.currentConfiguration.allMembers.sorted { $0.name < $1.name }.map { member in
-            DatacenterStatus.Server(
+            var server: DatacenterStatus.Server = .init(
                 name: member.name, id: member.id.uuid,
                 address: member.id == self.nodeID ? self.rpcAddress : member.address,
                 isAlive: registry.check(Registry.agentCheckID, onNode: member.name)?.status != .critical)
+            if let node = registry.node(named: member.name).value, let wan = node.taggedAddresses["wan"],
+                wan != node.address, let own = try? PeerAddress(server.address), wan != own.host
+            {
+                let host: String = wan.contains(":") ? "[\(wan)]" : wan
+                server.wanAddress = try? PeerAddress("\(host):\(own.port)").description
+            }
+            return server
         }
     }
 }

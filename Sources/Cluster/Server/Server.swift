@@ -24,6 +24,8 @@ public final class Server: Sendable {
     /// Only the thread `files` changes the authority.
     let presentAuthority: Mutex<CertificateAuthority>
     public let sealer: Sealer
+    /// For files that only this server reads. A new cluster key does not change it.
+    public let nodeSealer: Sealer
     public let keyMemory = KeyRotation.Memory()
     let credentialNotices = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     public let tokenSecrets: TokenSecrets
@@ -124,6 +126,7 @@ public final class Server: Sendable {
         self.presentAuthority = Mutex(files.authority)
         let sealer = files.authority.sealer
         self.sealer = sealer
+        self.nodeSealer = Sealer(files.credentials.key)
         self.tokenSecrets = TokenSecrets(sealer)
         self.security = security
         self.generations = generations

@@ -4,17 +4,16 @@ import Logging
 import Registry
 import Units
 
-/// Keeps `SavedViews` in the data directory of a client agent, encrypted with the node's key. All calls block.
+/// Keeps `SavedViews` in a node's data directory, encrypted with the node's key. All calls block.
 public struct ViewsFile: Sendable {
     public let path: String
     private let sealer: Sealer
 
     private static let context: String = "views/1"
 
-    public init(in directory: String, key: NodeKey) {
-        self.path = "\(directory)/views"
-        self.sealer = Sealer(key)
-    }
+    public init(in directory: String, key: NodeKey) { self.init(path: "\(directory)/views", sealer: Sealer(key)) }
+
+    public init(path: String, sealer: Sealer) { (self.path, self.sealer) = (path, sealer) }
 
     /// Nil if there is no file, or none that can be used.
     public func read(_ logger: Logger) -> SavedViews? {

@@ -82,10 +82,14 @@ enum AccessTokenHandlers {
 
     static func create(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let draft = try AccessTokenDraft(request)
-        if !draft.token.isLocal {
-            try self.refuseLocalTwin(of: draft, api)
-            if let response = try await api.answerAtPrimary(request) { return response }
-        }
+        if draft.token.isLocal { return try await self.create(draft, api, request) }
+        try self.refuseLocalTwin(of: draft, api)
+        return try await api.atPrimary(request) { () throws(APIError) in try await self.create(draft, api, request) }
+    }
+
+    private static func create(
+        _ draft: AccessTokenDraft, _ api: HTTPAPI, _ request: APIRequest
+    ) async throws(APIError) -> APIResponse {
         let secrets = try api.server.tokenSecrets
         let accessor = draft.token.id.isEmpty ? IDs.new(api, request) : draft.token.id.lowercased()
         let registry = try await api.view(.default).registry
@@ -104,8 +108,11 @@ enum AccessTokenHandlers {
 
     /// Replaces a token, or copies it if the path ends with `/clone`.
     static func update(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        try await self.atPrimary(api, request) { () throws(APIError) in try await self.updateHere(api, request) }
+    }
+
+    private static func updateHere(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let path = request.restText
-        if let response = try await self.answerAtPrimary(api, request) { return response }
         if path.hasSuffix("/clone") { return try await self.clone(String(path.dropLast(6)), api, request) }
         if path.isEmpty { throw APIError(400, "Missing token AccessorID") }
         let draft = try AccessTokenDraft(request)
@@ -188,19 +195,23 @@ enum AccessTokenHandlers {
             throw APIError(500, "Deletion of the request's authorization token is not permitted")
         }
         try self.refuseSecret(request.restText, in: try await api.view(.default).registry, api)
-        if let response = try await self.answerAtPrimary(api, request) { return response }
-        return try await api.delete(AccessToken.kind, accessor, request)
+        return try await self.atPrimary(api, request) { () throws(APIError) in
+            try await api.delete(AccessToken.kind, accessor, request)
+        }
     }
 
     /// For a request about the token in the path, unless that is a local one. The primary may have a token that is unknown here.
-    private static func answerAtPrimary(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse? {
+    private static func atPrimary(
+        _ api: HTTPAPI, _ request: APIRequest, here: () async throws(APIError) -> APIResponse
+    ) async throws(APIError) -> APIResponse {
         let (id, secrets): (String, TokenSecrets) = (
             String(request.restText.prefix { $0 != "/" }), try api.server.tokenSecrets
         )
-        return try await api.answerAtPrimary(request) { registry in
+        func isGlobal(in registry: Registry) -> Bool {
             (registry.accessToken(id).value
                 ?? registry.accessToken(withSecretHash: secrets.hash(id, in: registry)).value)?.isLocal != true
         }
+        return try await api.atPrimary(request, if: isGlobal, here: here)
     }
 
     /// The primary does not know the local tokens here, and its copy would replace one with the same id or secret.

@@ -38,9 +38,7 @@ extension HTTPAPI {
         // The names of claims and namespaces may contain what a header must not.
         let text = String(decoding: all.utf8.map { (0x20..<0x7F).contains($0) ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
         self.logger.warning(message, metadata: [subject.kind: "\(subject.name)", "setting": "\(text)"])
-        var response = response
-        response.headers.append(("X-Serai-Warning", text))
-        return response
+        return response.warning(text)
     }
 
     /// Replaces a document by what `body` makes from the newest state. `body` may run several times.

@@ -134,6 +134,15 @@ public struct APIResponse: Sendable {
         return response
     }
 
+    /// Adds a warning that the command line prints. All warnings share one header.
+    public func warning(_ text: String) -> APIResponse {
+        let name: String = "X-Serai-Warning"
+        guard let place = self.headers.firstIndex(where: { $0.0 == name }) else { return self.with(name, text) }
+        var response: APIResponse = self
+        response.headers[place].1 += "; " + text
+        return response
+    }
+
     /// Calls `add` with every header except the length, in the order in which they are sent.
     func eachHeader(defaultPolicy: String, _ add: (StaticString?, String, String) -> Void) {
         switch self.content {

@@ -22,9 +22,14 @@ enum ConfigHandlers {
         // A conflict tells about other entries.
         try request.require(entry.kind.needToWrite(entry.name))
         if entry.runsCode { try request.require(.write(.mesh)) }
-        if let response = try await self.answerAtPrimary(entry.kind, entry.name, given, api, request) {
-            return response
+        return try await self.atPrimary(entry.kind, entry.name, given, api, request) { () throws(APIError) in
+            try await self.store(entry, ifModifiedAt: given, api, request)
         }
+    }
+
+    private static func store(
+        _ entry: ConfigEntry, ifModifiedAt given: UInt64?, _ api: HTTPAPI, _ request: APIRequest
+    ) async throws(APIError) -> APIResponse {
         do throws(ConfigEntryError) { try entry.validate() } catch { throw APIError(error) }
         // The entry's chain shows the entries of these services, and its proxies get their instances.
         for service in entry.chainedServices.sorted() { try request.require(.read(.service, service)) }
@@ -44,6 +49,9 @@ enum ConfigHandlers {
             return .bool(request, false)
         }
         if let conflict = registry.conflict(writing: entry) { throw APIError(500, conflict) }
+        // A change of the mode may be the first of several writes. An export can always come last.
+        let cut: String? = self.callsToPeersCut(by: entry, in: registry, shownTo: request.caller)
+        if let cut, entry.kind == .exportedServices { throw APIError(500, "nothing was exported: " + cut) }
         let isWritten = try await api.write(request, needs: nil) {
             documents throws(ClusterError) in
             try await documents.prepareServers(for: entry.featureLevel)
@@ -57,15 +65,23 @@ enum ConfigHandlers {
                 "a configuration entry has a setting without effect",
                 metadata: ["kind": "\(entry.kind.rawValue)", "name": "\(entry.name)", "setting": "\(problem)"])
         }
-        var response: APIResponse = .bool(request, true)
+        let response: APIResponse = .bool(request, true)
         let shown: [ConfigEntry] = skipped.filter {
             request.caller.permits(.read(.mesh)) && $0.isVisible(to: request.caller)
         }
-        var warnings: [String] = self.warnings(skipped: shown)
+        var warnings: [String] = (cut.map { [$0] } ?? []) + self.warnings(skipped: shown)
         warnings += registry.extensionWarnings(writing: entry, readsGateways: request.caller.permits(.read(.mesh)))
             .prefix(4)
-        if !warnings.isEmpty { response.headers.append(("X-Serai-Warning", warnings.joined(separator: "; "))) }
-        return response
+        return warnings.isEmpty ? response : response.warning(warnings.joined(separator: "; "))
+    }
+
+    /// The text names services and nodes.
+    private static func callsToPeersCut(by entry: ConfigEntry, in registry: Registry, shownTo caller: Caller) -> String?
+    {
+        guard let text = registry.callsToPeersCut(by: entry) else { return nil }
+        if caller.seesCatalog { return text }
+        return "this change ends calls to peers in the mode local. Each mesh gateway needs that mode, "
+            + "and beside exports also a -peering-address"
     }
 
     /// At most one.
@@ -146,7 +162,14 @@ enum ConfigHandlers {
         let kind = try self.kind(text, status: 400)
         let given: UInt64? = try self.index(request)
         try request.require(kind.needToWrite(name))
-        if let response = try await self.answerAtPrimary(kind, name, given, api, request) { return response }
+        return try await self.atPrimary(kind, name, given, api, request) { () throws(APIError) in
+            try await self.delete(kind, name, ifModifiedAt: given, api, request)
+        }
+    }
+
+    private static func delete(
+        _ kind: ConfigEntry.Kind, _ name: String, ifModifiedAt given: UInt64?, _ api: HTTPAPI, _ request: APIRequest
+    ) async throws(APIError) -> APIResponse {
         let registry = try await api.view(.default).registry
         let index: UInt64? = given.map {
             request.index(atPrimary: $0, stored: registry.configEntry(kind, name).value?.modifyIndex, in: registry)
@@ -161,14 +184,16 @@ enum ConfigHandlers {
     }
 
     /// A compare-and-set that fails in the copy stays here, and fails again.
-    private static func answerAtPrimary(
-        _ kind: ConfigEntry.Kind, _ name: String, _ index: UInt64?, _ api: HTTPAPI, _ request: APIRequest
-    ) async throws(APIError) -> APIResponse? {
-        try await api.answerAtPrimary(request) { registry in
+    private static func atPrimary(
+        _ kind: ConfigEntry.Kind, _ name: String, _ index: UInt64?, _ api: HTTPAPI, _ request: APIRequest,
+        here: () async throws(APIError) -> APIResponse
+    ) async throws(APIError) -> APIResponse {
+        func isShared(in registry: Registry) -> Bool {
             Registry.sharedKinds.contains(kind.rawValue)
                 && (index == nil || registry.primaryDatacenter == nil
                     || index == registry.configEntry(kind, name).value?.modifyIndex ?? 0)
         }
+        return try await api.atPrimary(request, if: isShared, here: here)
     }
 
     // MARK: - The request

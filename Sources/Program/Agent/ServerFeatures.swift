@@ -21,7 +21,10 @@ struct ServerFeatures: Sendable {
 
     init(_ server: Server, _ node: NodeContext) {
         self.server = server
-        self.links = DatacenterLinks(server, access: AccessMode(node.configuration.access), logger: node.logger)
+        let files: FarViewFiles = .init(
+            in: node.configuration.dataDirectory, sealer: server.nodeSealer, logger: node.logger)
+        self.links = DatacenterLinks(
+            server, access: AccessMode(node.configuration.access), files: files, logger: node.logger)
         self.peerings = Peerings(
             server, directory: node.configuration.dataDirectory, isEnabled: node.configuration.allowsPeering,
             logger: node.logger)

@@ -224,6 +224,7 @@ struct ConfigDelete: AsyncParsableCommand {
         }
         self.api.showDone("Config entry deleted: \(entry.text)")
         if entry.hasIntentions { await client.warnOfOutdatedProxies(of: entry.name) }
+        if let warning = answer.headers["x-serai-warning"] { Output.error("Warning: \(entry.text): \(warning)") }
         for problem in interruptions {
             Output.error("Warning: \(entry.text): \(problem)")
         }

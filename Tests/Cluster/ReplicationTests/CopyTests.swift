@@ -177,6 +177,34 @@ struct CopyTests {
         #expect(try Registry(encodedRows: pair.secondary.state.encodedRows()).hashes == pair.secondary.state.hashes)
     }
 
+    @Test(arguments: ["deleted", "method deleted", "created again", "restored away"])
+    func aPreviewNamesTheTokensThatWereRevokedHere(fate: String) throws {
+        var (here, there) = try (Site(key: 1), Site(key: 2))
+        try here.put(Registry.linksKind, Registry.presentLinks, "{}")
+        try here.put(AuthMethod.kind, "m", "{}")
+        let backup = here.state
+        for name in ["a", "kept"] { try here.token(name, isLogin: name == "a" && fate == "method deleted") }
+        var revoked = RevokedTokens()
+        #expect(revoked.missing(in: here.state, at: 0).isEmpty)
+        switch fate {
+        case "method deleted": try here.run(DocumentStore.deleting(AuthMethod.kind, "m"))
+        case "restored away": try here.restore(backup)
+        default: try here.run(DocumentStore.deleting(AccessToken.kind, "a"))
+        }
+        for document in revoked.missing(in: here.state, at: 0) { try here.run(DocumentStore.putting(document)) }
+        #expect(revoked.missing(in: here.state, at: 0).isEmpty)
+
+        for name in ["kept", "new"] { try there.token(name) }
+        var token = AccessToken()
+        (token.id, token.createTime) = ("a", fate == "created again" ? 7 : 0)
+        try there.run(DocumentStore.putting(token.sealed("secret of a", there.secrets).document))
+        try there.run(DocumentStore.putting(Lineage(id: 1).document))
+        var (source, plan) = (CopySource(), CopyPlan(for: here.state, here.secrets))
+        let request = CopyRequest(.preview, base: nil, hasAccessControl: true)
+        try plan.add(source.page(for: request, in: there.state, there.secrets, id: 1))
+        #expect(plan.preview(of: "dc2").revoked == (fate.hasSuffix("deleted") ? ["a"] : nil))
+    }
+
     @Test func aChangeCostsOneRecordAndALocalTokenNone() throws {
         var pair = try Pair()
         for number in 0..<200 { try pair.primary.token("t\(number)") }

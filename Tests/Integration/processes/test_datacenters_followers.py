@@ -164,3 +164,24 @@ def test_an_agent_of_the_released_version_keeps_the_datacenters_apart(folder):
         assert leaf["ServiceURI"] == f"spiffe://{domain}/ns/default/dc/dc2/svc/web"
         assert [agent.dig(f"web.service.{name}.consul") for name in ("dc2", "dc1")] == [[near], [far]]
         assert [addresses("stale"), addresses("dc=dc1&stale")] == [[near], [far]]
+
+
+def test_a_server_that_restarts_in_a_cut_keeps_the_far_instances(folder):
+    with running(Datacenter(folder, 1), Datacenter(folder, 2)) as (home, far):
+        server = home.any_server()
+        for cluster in (home, far):
+            cluster.expect(LINK_WARNINGS)
+        far.join(home)
+        publish(far, "api", "10.0.0.1", [server])
+        # Any change is saved within 10 s.
+        stays(lambda: server.dig("api.service.dc2.consul"), ["10.0.0.1"].__eq__, seconds=11)
+        far.any_server().kill()
+        server.kill()
+        server.start()
+        eventually(lambda: server.dig("api.service.dc2.consul"), ["10.0.0.1"].__eq__)
+        assert server.ask("/v1/health/service/api?dc=dc2&stale").headers["x-consul-knownleader"] == "false"
+        assert server.resolve("other.service.dc2.consul").code == SERVER_FAILURE
+        far.start()
+        publish(far, "api", "10.0.0.2", [server])
+        far.agent().serai("datacenter", "leave")
+        eventually(lambda: not list(server.data.glob("datacenters/*")), what="the saved rows are gone")

@@ -1,4 +1,4 @@
-# takes: 120 s
+# takes: 140 s
 """Peering without the mesh. All clusters are named dc1. East makes the token, and west dials."""
 
 import concurrent.futures
@@ -280,9 +280,30 @@ def test_a_deletion_reaches_the_acceptor_when_the_link_returns(strangers):
         line.lead_to([])
         west.agent().delete("/v1/peering/east")
         eventually(lambda: west.any_server().logged("a deleted peer was not told"))
+        west.any_server().kill()
+        west.start()
         line.lead_to(east.servers)
         east.shows("TERMINATED")
         east.imports(None)
+
+
+@both_ways
+def test_a_cluster_that_is_rebuilt_from_its_backup_keeps_its_peer(strangers, folder, step):
+    peer(*strangers)
+    own, other = strangers[::step]
+    server = own.any_server()
+    server.serai("snapshot", "save", folder / "backup")
+    own.agent().kill()
+    server.wipe()
+    server.start()
+    eventually(lambda: server.get("/v1/peerings") == [])
+    other.shows("FAILING")
+    stays(lambda: other.agent().get(f"/v1/peering/{other.peer}")["State"], "FAILING".__eq__, seconds=3)
+    other.imports(own)
+    server.serai("snapshot", "restore", folder / "backup")
+    server.serai("peering", "resume", "-name", own.peer)
+    own.start()
+    changes_cross(own, other)
 
 
 @both_ways

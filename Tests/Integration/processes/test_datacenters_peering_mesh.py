@@ -1,4 +1,4 @@
-# takes: 125 s
+# takes: 145 s
 # needs: envoy
 # root: each cluster has a network of its own
 """Follows the mesh's part of docs/guides/peering.md. Both clusters are named dc1, and their addresses overlap.
@@ -189,6 +189,52 @@ def test_the_acceptor_calls_the_dialer_too(world):
     for row in world.gateways[world.west][0].admin("/config_dump?resource=dynamic_listeners").json()["configs"]:
         text, is_announced = json.dumps(row["active_state"]), row["name"].endswith(f":{PEERS_PORT}")
         assert ("mesh_gateway_local." in text, "mesh_gateway_remote." in text) == (is_announced, not is_announced)
+    world.leads("db", "db")
+
+
+def test_an_export_that_would_cut_calls_to_a_peer_is_refused(world):
+    west, node = world.west, world.west.cluster.agent()
+    west.delete("exported-services", "default")
+    plain = {"Service": "mesh-gateway", "Kind": "mesh-gateway", "Port": PORT}
+    words = ["services", "export", "-name", "store", "-consumer-peers", "east"]
+    node.put("/v1/catalog/register", {"Node": "plain", "Address": node.host, "Service": plain})
+    try:
+        refused = node.serai(*words, check=False)
+        assert refused.returncode == 1 and "calls of web" in refused.stderr and "-peering-address" in refused.stderr
+        assert node.ask("/v1/config/exported-services/default").status == 404
+    finally:
+        node.put("/v1/catalog/deregister", {"Node": "plain"})
+    with world.steady_calls("an export beside gateways with a port for peers"):
+        node.serai(*words)
+
+
+def test_a_first_export_keeps_the_connections_of_local_callers(world):
+    east = world.east
+    east.service("queue")
+    caller = east.service("worker", upstreams=["queue"])
+    east.allow("worker", "queue")
+    caller.reaches("queue")
+    with caller.node.inside(), Connection(f"http://127.0.0.1:{caller.upstreams['queue']}") as connection:
+        assert connection.ask().ok
+        first = connection.http.sock
+        export(east, "west", *EXPORTED, "queue")
+        stays(connection.ask, lambda answer: answer.ok and connection.http.sock is first, seconds=6)
+
+
+def test_a_peer_reaches_only_the_default_subset(world):
+    east = world.east
+    subsets = {name: {"Filter": f"{name} in Service.Tags"} for name in ("live", "empty")}
+    east.service("db", id="live", Tags=["live"])
+    resolver = {"Kind": "service-resolver", "Name": "db", "Subsets": subsets}
+    try:
+        east.write(resolver | {"DefaultSubset": "live"})
+        world.leads("db", "live")
+        stays(lambda: world.answers("db"), {"live"}.__eq__, seconds=1)
+        east.write(resolver | {"DefaultSubset": "empty"})
+        eventually(lambda: not world.west.cluster.agent().get("/v1/health/connect/db?peer=east&passing"))
+    finally:
+        east.cluster.agent().put("/v1/agent/service/maintenance/live-sidecar-proxy?enable=true")
+        east.delete("service-resolver", "db")
     world.leads("db", "db")
 
 

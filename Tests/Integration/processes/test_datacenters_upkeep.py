@@ -1,8 +1,8 @@
-# takes: 45 s
+# takes: 75 s
 """Repairs in linked datacenters: a forced key rotation, an undone join, lost disks, a recovery and a former primary."""
 
 import pytest
-from datacenters import LINK_WARNINGS, Datacenter, intention, running
+from datacenters import LINK_WARNINGS, Datacenter, Line, intention, running
 from harness import SERAI, eventually, run, stays
 
 ALLOW = {"Action": "allow"}
@@ -120,22 +120,93 @@ def test_a_secondary_that_is_rebuilt_from_its_backup_keeps_the_root(strangers, f
     server.get("/v1/agent/connect/ca/leaf/db", token=token)
 
 
-def test_a_recovery_of_the_primary_holds_the_copy(pair):
-    primary, secondary = pair
-    survivor, revoked = primary.any_server(), secondary.token()
-    before = secondary.records()
+def recover(cluster):
+    survivor = cluster.any_server()
     survivor.kill()
     run(SERAI, "operator", "raft", "recover", "-data-dir", survivor.data, "-allow-data-loss")
     survivor.start()
-    eventually(lambda: survivor.put(intention("web", "db"), ALLOW))
-    survivor.delete(f"/v1/acl/token/{revoked.accessor}")
+    return survivor
 
+
+def test_an_equal_copy_goes_on_after_a_recovery_of_the_primary(pair):
+    primary, secondary = pair
+    revoked = secondary.token()
+    survivor = recover(primary)
+    eventually(lambda: secondary.any_server().logged("the same shared records"))
+    secondary.copy_is("current")
+    primary.sees(secondary, "active")
+    assert "Warning" not in survivor.serai("acl", "token", "delete", "-id", revoked.accessor).stderr
+    eventually(lambda: not secondary.knows(revoked))
+
+
+def test_a_copy_that_differs_is_held_and_shared_writes_say_so(pair):
+    primary, secondary = pair
+    revoked, local = secondary.token(), primary.token(Local=True)
+    before, server = secondary.records(), secondary.any_server()
+    server.kill()
+    survivor = recover(primary)
+    eventually(lambda: survivor.put(intention("web", "db"), ALLOW))
+    server.start()
     assert "recovered" in secondary.copy_is("held")["Reason"]
+    eventually(lambda: primary.links()["dc2"]["Warnings"])
+
+    entry = ["-kind", "service-defaults", "-name", "web"]
+    for words, stdin in [
+        (["acl", "token", "delete", "-id", revoked.accessor], ""),
+        (["acl", "policy", "create", "-name", "new"], ""),
+        (["config", "write", "-"], '{"Kind": "service-defaults", "Name": "web"}'),
+        (["config", "delete", *entry], ""),
+    ]:
+        assert "does not reach dc2" in survivor.serai(*words, stdin=stdin).stderr, words
+    untold = survivor.serai("connect", "ca", "distrust", "-rotate", "-wait=0s", check=False)
+    assert untold.returncode == 2 and "does not reach dc2" in untold.stderr, untold
+    assert "dc2" not in survivor.serai("acl", "token", "delete", "-id", local.accessor).stderr
     stays(secondary.records, before.__eq__, seconds=1)
     # The primary's new generation must not stop the servers here.
     assert secondary.agent().put("/v1/kv/local", "1") is True
     accept(secondary, primary)
     assert "web>db" in secondary.records() and not secondary.knows(revoked)
+
+
+@pytest.mark.parametrize("flags", [[], ["-revive-tokens"]], ids=["default", "revived"])
+def test_a_token_that_a_restore_brings_back_stays_revoked(pair, folder, flags):
+    primary, secondary = pair
+    server, revoked, kept = primary.any_server(), secondary.token(), secondary.token()
+    server.serai("snapshot", "save", folder / "backup")
+    server.delete(f"/v1/acl/token/{revoked.accessor}")
+    eventually(lambda: not secondary.knows(revoked))
+    server.serai("snapshot", "restore", folder / "backup")
+    secondary.copy_is("held")
+    assert primary.knows(revoked)
+    assert f"revoked: token {revoked.accessor}" in secondary.agent().serai("datacenter", "accept", *flags).stdout
+    assert [one.knows(revoked) for one in pair] == [bool(flags)] * 2
+    assert all(one.knows(kept) for one in pair)
+
+
+def test_a_revocation_at_the_old_primary_outlasts_a_promotion(pair):
+    first, second = pair
+    old, revoked = first.any_server(), second.token()
+    second.any_server().kill()
+    first.sees(second, "failing")
+    assert "does not reach dc2" in old.serai("acl", "token", "delete", "-id", revoked.accessor).stderr
+    old.stop()
+    second.any_server().start()
+    eventually(lambda: second.agent().serai("datacenter", "promote", "-force", check=False).returncode == 0)
+    assert second.knows(revoked)
+    old.start()
+    accept(first, second)
+    assert not any(one.knows(revoked) for one in pair)
+
+
+def test_a_link_works_through_one_tcp_load_balancer_for_each_site(strangers):
+    primary, secondary = strangers
+    with Line(primary.any_server()) as near, Line(secondary.any_server()) as far:
+        token = primary.invite("dc2", Addresses=[near.address])
+        assert secondary.try_to_join(token, Addresses=[far.address]).ok
+        primary.reaches(secondary)
+        assert primary.knows(secondary.token())
+        far.end(far.listener, *far.sockets)
+        primary.sees(secondary, "failing")
 
 
 def test_a_superseded_primary_removes_no_other_member(pair, folder):

@@ -52,6 +52,8 @@ def test_commands_and_watches_act_in_the_datacenter_that_they_name(linked, folde
 def test_a_suspended_link_a_held_copy_and_a_failing_link_are_found(linked, folder):
     first, near, far = linked
     near.serai("snapshot", "save", folder / "backup")
+    near.put("/v1/config", {"Kind": "service-defaults", "Name": "newer"})
+    eventually(lambda: far.ask("/v1/config/service-defaults/newer").ok)
     near.serai("datacenter", "remove", "dc2")
     near.serai("snapshot", "restore", folder / "backup")
     said = advice.follow(first, near, doctor.finds(near, "datacenter-suspended", "dc2"))
@@ -59,7 +61,7 @@ def test_a_suspended_link_a_held_copy_and_a_failing_link_are_found(linked, folde
     near.serai("datacenter", "resume", "dc2")
     eventually(lambda: up(near) == [1])
     said = advice.follow(first, far, doctor.finds(far, "datacenter-copy", "dc2", Command="accept"))
-    assert "With the records of dc1: 0 removed" in said
+    assert "With the records of dc1: 1 removed" in said
     assert re.search(r"(?m)^serai_datacenter_copy_current\S* 0", far.ask("/v1/agent/metrics?format=prometheus").text)
     far.kill()
     said = advice.follow(first, near, doctor.finds(near, "datacenter-unhealthy", "dc2", Summary="can't be reached"))
@@ -82,4 +84,6 @@ def test_a_silent_peer_is_found_and_misspelt_peers_are_warned_of(folder):
         far.kill()
         said = advice.follow(first, near, doctor.finds(near, "peering-unhealthy"))
         assert re.search(r"west +FAILING", said) and "the peer does not call" in said
+        metrics = near.ask("/v1/agent/metrics?format=prometheus").text
+        assert re.search(r'(?m)^serai_peering_healthy\S*peer_name="west"\S* 0', metrics)
         assert "no leader" not in near.serai("connect", "explain", "web", "api", "-peer", "west", check=False).stderr

@@ -47,6 +47,8 @@ public struct CopyPreview: Sendable, Equatable, Codable {
     public var added: Records
     public var changed: Records
     public var removed: Records
+    /// The accessors of the tokens that were revoked here, and would work again. Nil for none.
+    public var revoked: [String]?
 
     public init(primary: String, point: String, added: Records, changed: Records, removed: Records) {
         (self.primary, self.point, self.added, self.changed, self.removed) = (primary, point, added, changed, removed)
@@ -54,5 +56,6 @@ public struct CopyPreview: Sendable, Equatable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case primary = "Primary", point = "Point", added = "Added", changed = "Changed", removed = "Removed"
+        case revoked = "Revoked"
     }
 }

@@ -53,6 +53,8 @@ public protocol DatacenterAPI: FarCatalogs, PrimaryLink {
     func placeOfSharedWrites(in registry: Registry) throws(ClusterError) -> (primary: String, copied: CopyPoint)?
     /// Waits up to 2 s until this server's copy has all that the primary has now. False if it may not, and nil if too many wait.
     func catchUp() async -> Bool?
+    /// The other datacenters that get no changes of shared records now, in order. It asks nobody.
+    var unreached: [String] { get }
     /// Nil if shared records are written here.
     var copyStatus: CopyStatus? { get }
 }

@@ -20,6 +20,8 @@ public struct DatacenterStatus: Sendable, Equatable, Codable {
         public var id: String
         /// `host:port`
         public var address: String
+        /// The same port at its `advertise_addr_wan`. Nil if it has no other one.
+        public var wanAddress: String?
         /// By the catalog of its datacenter. False while that can't be reached.
         public var isAlive: Bool
 
@@ -27,8 +29,11 @@ public struct DatacenterStatus: Sendable, Equatable, Codable {
             (self.name, self.id, self.address, self.isAlive) = (name, id, address, isAlive)
         }
 
+        /// Other clusters try both, because either may be closed to them.
+        public var addresses: [String] { [self.address] + (self.wanAddress.map { [$0] } ?? []) }
+
         private enum CodingKeys: String, CodingKey {
-            case name = "Name", id = "ID", address = "Address", isAlive = "Alive"
+            case name = "Name", id = "ID", address = "Address", wanAddress = "WANAddress", isAlive = "Alive"
         }
     }
 
@@ -69,10 +74,14 @@ public struct DatacenterInvitation: Sendable, Codable {
     public var token: String
     /// As in RFC 3339.
     public var expires: String
+    /// What the link would cut. Nil for nothing.
+    public var warning: String?
 
     public init(name: String, token: String, expires: String) {
         (self.name, self.token, self.expires) = (name, token, expires)
     }
 
-    private enum CodingKeys: String, CodingKey { case name = "Name", token = "Token", expires = "Expires" }
+    private enum CodingKeys: String, CodingKey {
+        case name = "Name", token = "Token", expires = "Expires", warning = "Warning"
+    }
 }

@@ -98,9 +98,11 @@ public struct DocumentStore: Sendable {
     }
 
     /// Writes several documents with one log entry. Documents that the state machine refuses are left out.
-    public func putAll(_ documents: [Document]) async throws(ClusterError) {
+    /// - Parameter newestKept: as for `put`, for the kind of the last document.
+    public func putAll(_ documents: [Document], newestKept: UInt32 = 0) async throws(ClusterError) {
         var command = LogCommand()
         command.batch.commands = documents.map { Self.putting($0) }
+        if !documents.isEmpty { command.batch.commands[documents.count - 1].documentPut.newestKept = newestKept }
         _ = try await self.write(command)
     }
 

@@ -116,7 +116,8 @@ public struct PeeringRecord: Codable, Sendable, Equatable {
         if facts.trustDomain == registry.meshRoots?.trustDomain {
             throw .refused(
                 .conflict,
-                "both clusters have one trust domain, as in a federation or after a restore of the other's backup")
+                "both clusters have one trust domain, as in a federation or after a restore of the other's backup. "
+                    + "Outside a federation, serai connect ca rotate -new-trust-domain gives one of them its own")
         }
         (self.link, self.peerID, self.isClosed, self.isEnded) = (facts.link, facts.link.id, false, false)
         self.learn(facts, in: registry)
@@ -166,7 +167,7 @@ public struct PeeringRecord: Codable, Sendable, Equatable {
     /// The backup's tokens and roots may have been replaced since.
     public mutating func resume() throws(ClusterError) {
         guard self.isClosed else { return }
-        // A dialer may have asked a cluster that was empty before its restore. The other side was told by the peer.
+        // A peer of 0.5.0 or older reports a deletion while it is empty before its restore. The other side was told by the peer.
         if self.isEnded, !self.dials { throw .refused(.conflict, "\(Self.repair): the peer has deleted the peering") }
         guard self.link != nil else { throw .refused(.conflict, "\(Self.repair): the peering was never established") }
         (self.isClosed, self.isEnded, self.unused, self.trustDomain, self.roots) = (false, false, nil, "", [])

@@ -116,14 +116,16 @@ struct LoginHandlers {
         if token?.method.isEmpty ?? true {
             throw APIError(403, "Permission denied: token wasn't created via login")
         }
-        if token?.isLocal == false, let response = try await api.answerAtPrimary(request) { return response }
         // The log names who has done it.
         var own = request
         own.caller = caller
-        _ = try await api.write(own, needs: nil) { documents throws(ClusterError) in
-            try await documents.delete(AccessToken.kind, caller.accessor)
+        func delete() async throws(APIError) -> APIResponse {
+            _ = try await api.write(own, needs: nil) { documents throws(ClusterError) in
+                try await documents.delete(AccessToken.kind, caller.accessor)
+            }
+            return .bool(request, true)
         }
-        return .bool(request, true)
+        return token?.isLocal == false ? try await api.atPrimary(request, here: delete) : try await delete()
     }
 
     /// True if the request's number belongs to an earlier deletion. This deletes nothing: no document has the index 0.

@@ -9,21 +9,37 @@ extension HTTPAPI {
 
     static func atPrimary(_ handler: @escaping Route.Handler) -> Route.Handler {
         { api, request throws(APIError) in
-            if let response = try await api.answerAtPrimary(request) { return response }
-            return try await handler(api, request)
+            try await api.atPrimary(request) { () throws(APIError) in try await handler(api, request) }
         }
     }
 
-    /// At a secondary, it forwards the request, and waits until the copy has the write.
-    /// - Parameter isShared: decides by the newest state. It may not be asked at the primary.
-    /// - Returns: nil if this datacenter answers.
-    public func answerAtPrimary(
-        _ request: APIRequest, if isShared: (Registry) -> Bool = { _ in true }
-    ) async throws(APIError) -> APIResponse? {
-        guard let links = self.datacenters, self.mayHaveLinks else { return nil }
+    /// Has the primary answer a request that may change a shared record. The response names the datacenters that a change does
+    /// not reach.
+    /// - Parameters:
+    ///   - isShared: decides by the newest state. It is not asked in a cluster without links.
+    ///   - here: answers in this datacenter.
+    public func atPrimary(
+        _ request: APIRequest, if isShared: (Registry) -> Bool = { _ in true },
+        here: () async throws(APIError) -> APIResponse
+    ) async throws(APIError) -> APIResponse {
+        guard let links = self.datacenters, self.mayHaveLinks else { return try await here() }
         let state: ReadView = try await self.view(.default)
+        guard isShared(state.registry) else { return try await here() }
+        if let response = try await self.forwardToPrimary(request, links, state) { return response }
+        let response: APIResponse = try await here()
+        guard response.status == 200, !request.method.isRead, case let names = links.unreached, !names.isEmpty else {
+            return response
+        }
+        return response.warning(
+            "the change does not reach \(names.joined(separator: ", ")) now: serai datacenter list shows why")
+    }
+
+    /// At a secondary, it forwards the request, and waits until the copy has the write.
+    /// - Returns: nil if this datacenter answers.
+    private func forwardToPrimary(
+        _ request: APIRequest, _ links: any DatacenterAPI, _ state: ReadView
+    ) async throws(APIError) -> APIResponse? {
         let registry: Registry = state.registry
-        guard isShared(registry) else { return nil }
         let place: (primary: String, copied: CopyPoint)?
         do throws(ClusterError) { place = try links.placeOfSharedWrites(in: registry) } catch { throw APIError(error) }
         guard let place else { return nil }
@@ -41,7 +57,7 @@ extension HTTPAPI {
                 403, "Permission denied: a local token does not count in the primary datacenter \(place.primary)")
         }
         guard response.status == 200, !request.method.isRead, await links.catchUp() != true else { return response }
-        return response.with("X-Serai-Warning", "the primary has the change, but this datacenter has not copied it yet")
+        return response.warning("the primary has the change, but this datacenter has not copied it yet")
     }
 }
 

@@ -22,6 +22,7 @@ struct ForceLeaveCommand: AsyncParsableCommand {
         let name = self.nodes[0]
         try await self.api.demandOwnDatacenter()
         let client = try self.api.client()
+        if self.wan { Output.error("-wan removes no link to a datacenter. Use serai datacenter remove NAME.") }
         let before = await self.server(name, client)
         do {
             _ = try await client.demand(

@@ -57,6 +57,7 @@ struct DatacenterToken: AsyncParsableCommand {
         let invitation: DatacenterInvitation = try await self.api.client().changeLinks(
             .PUT, "token", body: JSONText.body(request), failing: "Error creating the token"
         ).decoded(DatacenterInvitation.self)
+        if let warning = invitation.warning { Output.error("Warning: \(warning.printable)") }
         if self.api.format == .json { return Output.line(try JSONText.indented(invitation)) }
         Output.line(invitation.token)
         Progress.note(
@@ -158,7 +159,8 @@ struct DatacenterRemove: AsyncParsableCommand {
         commandName: "remove", abstract: "Removes the link to a datacenter, or voids its unused token",
         discussion: """
             Run it in the primary. It needs operator:write. The other datacenters drop their links to the removed one within \
-            seconds. That one keeps its data, and needs a new token to join again.
+            seconds. That one keeps its data, and needs a new token to join again. It can sign certificates of the mesh until \
+            you run serai connect ca distrust -rotate.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Argument(help: "The datacenter.") var name: String
@@ -193,7 +195,7 @@ struct DatacenterLeave: AsyncParsableCommand {
         commandName: "leave", abstract: "Removes all links of this secondary datacenter",
         discussion: """
             It tells the primary, which tells the others. It needs operator:write. This datacenter keeps its data, and needs a \
-            new token to join again.
+            new token to join again. To become a peer instead, it needs serai connect ca rotate -new-trust-domain.
             """)
     @Flag(name: .customLong("force"), help: "Leave even if the primary can't be told.") var force: Bool = false
     @OptionGroup(title: "HTTP API") var api: APIOptions

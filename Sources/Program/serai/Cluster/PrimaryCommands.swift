@@ -12,10 +12,14 @@ struct DatacenterAccept: AsyncParsableCommand {
             shows the tokens, policies, roles and config entries that would come and go, and then lets the copy go on. A former \
             primary becomes a secondary with it. At a terminal, it asks first. It needs operator:write and acl:write.
 
+            Tokens that were revoked here stay so: the command first deletes them at the primary.
+
             Exit status: 0 when the copy is complete, 2 if it is still under way, 1 for an error.
             """)
     @Flag(name: .customLong("dry-run"), help: "Only show the difference.") var isDry: Bool = false
     @Flag(name: .customLong("force"), help: "Don't ask for confirmation.") var isAgreed: Bool = false
+    @Flag(name: .customLong("revive-tokens"), help: "Let tokens work again that were revoked here.")
+    var revives: Bool = false
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
     func run() async throws {
@@ -31,11 +35,24 @@ struct DatacenterAccept: AsyncParsableCommand {
         }
         if self.isDry { return }
         if asks, !Question.isAgreed("Type yes to accept: ") { throw CommandFailure("Nothing was changed.") }
+        if !self.revives { try await self.revokeAgain(preview, client) }
         try await client.changeLinks(
             .PUT, "accept?point=" + PercentEncoding.of(preview.point), failing: "Error accepting"
         )
         .decoded([DatacenterStatus].self).showCopy(
             self.api, after: "Accepted", "This datacenter follows \(preview.primary).")
+    }
+
+    private func revokeAgain(_ preview: CopyPreview, _ client: APIClient) async throws {
+        var primary: APIClient = client
+        primary.datacenter = preview.primary
+        for accessor in preview.revoked ?? [] {
+            let name: String = "the token \(accessor.printable) at \(preview.primary.printable)"
+            Progress.show("Deleting \(name)")
+            _ = try await primary.demand(
+                .DELETE, "/v1/acl/token/" + PercentEncoding.of(accessor),
+                failing: "Nothing was accepted. Delete \(name), or add -revive-tokens. Error deleting it")
+        }
     }
 
     private func show(_ preview: CopyPreview) {
@@ -47,6 +64,10 @@ struct DatacenterAccept: AsyncParsableCommand {
         for (title, records) in groups {
             for line in records.lines { Output.line("  \(title): \(line.printable)") }
         }
+        guard let revoked = preview.revoked else { return }
+        let fate: String = self.revives ? "They work again" : "They are deleted at \(preview.primary.printable), too"
+        Output.line("\(revoked.count) of these tokens were revoked here. \(fate).")
+        for accessor in revoked.prefix(200) { Output.line("  revoked: token \(accessor.printable)") }
     }
 }
 

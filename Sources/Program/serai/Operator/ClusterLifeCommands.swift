@@ -52,6 +52,7 @@ struct JoinCommand: AsyncParsableCommand {
         }
         try await self.api.demandOwnDatacenter()
         let client = try self.api.client()
+        if self.wan { Output.error("-wan links no datacenters. Use serai datacenter token and serai datacenter join.") }
         var joined = 0
         for address in self.addresses {
             do {
@@ -63,7 +64,6 @@ struct JoinCommand: AsyncParsableCommand {
                 Output.error("\(error)")
             }
         }
-        if self.wan { Output.error("-wan links no datacenters. Use serai datacenter token and serai datacenter join.") }
         if joined == 0 { throw CommandFailure("Failed to join any nodes.") }
         self.api.showDone("Successfully joined cluster by contacting \(joined) nodes.")
     }

@@ -43,10 +43,12 @@ struct CopyChecks {
         guard let point = new.point, let source = self.states[point], source.records == records else {
             return ("I41", "the records are not those that the primary had at \(new.point?.description ?? "any point")")
         }
-        if old.phase == .held || (allowed ?? source.history) != source.history {
+        // Equal records need no consent.
+        let isEqual: Bool = old.phase == .following && !isChanged
+        if old.phase == .held || !isEqual && (allowed ?? source.history) != source.history {
             return ("I40", "\(point) is of a history that nobody has accepted")
         }
-        if point.index < old.point?.index ?? 0 { return ("I41", "the copy goes back to \(point)") }
+        if !isEqual, point.index < old.point?.index ?? 0 { return ("I41", "the copy goes back to \(point)") }
         let lost: Document? = records.first {
             !$0.alias.isEmpty && after.document($0.kind, $0.alias).value?.name != $0.name
         }

@@ -1,0 +1,53 @@
+import ClusterAPI
+import Federation
+import Logging
+import Protocol
+import Registry
+import Units
+
+// The end of a peering, and how the peer learns of it.
+extension Peerings {
+    public func delete(_ name: String, _ store: DocumentStore) async throws(ClusterError) {
+        let registry: Registry = try await self.ports.view(.default, timeout: .seconds(10)).registry
+        let deletion: PeeringDeletion? = registry.peeringRecords.first { $0.name == name }.flatMap { .init(of: $0) }
+        if let deletion {
+            _ = try await DocumentStore(self.ports).put(deletion.document, newestKept: PeeringDeletion.mostKept)
+        }
+        try await self.change(name, store, deletesUnreadable: true) { stored, _ in stored = nil }
+        guard let deletion, deletion.isOwed, self.isEnabled else { return }
+        do throws(ClusterError) {
+            try await self.tell(deletion)
+        } catch {
+            self.logger.warning(
+                "a deleted peer was not told, and keeps its last rows. The leader tries again until it responds",
+                metadata: ["peer": "\(name)", "reason": "\(error)"])
+        }
+    }
+
+    /// Runs until cancelled. Without an owed deletion it only waits.
+    func repeatDeletions() async {
+        var delay: Nanoseconds = .seconds(1)
+        while !Task.isCancelled, self.isEnabled {
+            await Channel.pause(delay)
+            let seen: (isOwed: Bool, index: LogIndex)? = self.ports.currentView?.reading {
+                (!$0.owedDeletions.isEmpty, $0.appliedIndex)
+            }
+            if let seen, !seen.isOwed {
+                let watch: [WatchKey] = ViewTopic.documents(Registry.peeringKind, PeeringDeletion.kind).watch
+                try? await self.ports.waitForChange(of: watch, after: seen.index, timeout: .seconds(600))
+                delay = .seconds(1)
+            } else if self.ports.isLeader, let view = try? await self.ports.view(.default, timeout: .seconds(10)) {
+                for deletion in view.registry.owedDeletions where (try? await self.tell(deletion)) != nil {
+                    self.logger.notice("a deleted peer was told", metadata: ["peer": "\(deletion.name)"])
+                }
+                delay = min(Nanoseconds(2 * delay.rawValue), .seconds(60))
+            }
+        }
+    }
+
+    private func tell(_ deletion: PeeringDeletion) async throws(ClusterError) {
+        let request: PeerRequest = PeerMethod.end.request(deletion.peer.id, body: Array(deletion.id.utf8))
+        let _: NoContent = try await self.visit(deletion.peer, as: deletion.name, request)
+        _ = try await DocumentStore(self.ports).delete(PeeringDeletion.kind, deletion.id)
+    }
+}
