@@ -91,6 +91,14 @@ groups:
           summary: Changes of tokens and config entries do not arrive from the primary datacenter.
           action: Run `serai datacenter list` for the reason. If the copy is held, see `serai datacenter accept -dry-run`.
 
+      - alert: SeraiPeeringDown
+        expr: min by (job, datacenter, peer_name) (serai_peering_healthy) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The peering with {{ $labels.peer_name }} is not active.
+          action: Run `serai peering read -name {{ $labels.peer_name }}` for the reason, in both clusters.
+
   - name: serai-nodes
     rules:
       - alert: SeraiNodeDown

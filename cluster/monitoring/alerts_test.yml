@@ -472,6 +472,23 @@ tests:
               summary: A server has no active link to the datacenter dc2.
               action: Run `serai datacenter list` for the reason, and `serai doctor` in both datacenters.
 
+  # The same holds for a peering.
+  - interval: 1m
+    input_series:
+      - series: serai_peering_healthy{job="serai", instance="s1", peer_name="east"}
+        values: 1x3 0x1 1x3 0x9
+      - series: serai_peering_healthy{job="serai", instance="s1", peer_name="west"}
+        values: 1x19
+    alert_rule_test:
+      - {alertname: SeraiPeeringDown, eval_time: 5m, exp_alerts: []}
+      - alertname: SeraiPeeringDown
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: serai, peer_name: east, severity: warning}
+            exp_annotations:
+              summary: The peering with east is not active.
+              action: Run `serai peering read -name east` for the reason, in both clusters.
+
   # A copy may be behind for some minutes.
   - interval: 1m
     input_series:

@@ -31,12 +31,14 @@ LABELS = {"consul_source_service", "consul_destination_service", "consul_destina
 NEEDS_VAULT = {"SeraiVaultUnavailable", "serai_mesh_vault_up"}
 #: This exists only during a fault. test_mesh_arrival.py reads it.
 NEEDS_FAULT = {"serai_mesh_proxy_outdated"}
-#: These need a second datacenter. test_doctor_datacenters.py reads the metrics.
+#: These need a second cluster. test_doctor_datacenters.py reads the metrics.
 NEEDS_LINK = {
     "SeraiDatacenterLinkDown",
     "serai_datacenter_up",
     "SeraiDatacenterCopyStale",
     "serai_datacenter_copy_current",
+    "SeraiPeeringDown",
+    "serai_peering_healthy",
 }
 
 
