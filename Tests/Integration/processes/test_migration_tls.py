@@ -7,7 +7,7 @@ import socket
 import ssl
 
 import pytest
-from harness import OPEN, SERAI, Cluster, eventually, run
+from harness import OPEN, SERAI, Cluster, eventually, listens, run
 from harness.consuls import ConsulCluster, processes_of
 
 ALLOW = {"default_intention_policy": "allow"}
@@ -39,6 +39,8 @@ def encrypted(folder, serai, key=("ec", 256), more=None):
 
 def certificate(machine, port):
     """The client trusts only Consul's first root."""
+    # A move ends when HTTP responds. The other ports open a moment later.
+    eventually(lambda: listens(machine.host, port), what=f"{machine} listens at {port}")
     context = ssl.create_default_context(cafile=machine.ca_file)
     context.set_alpn_protocols(["h2"])
     with context.wrap_socket(socket.create_connection((machine.host, port), 20), server_hostname="localhost") as tls:
