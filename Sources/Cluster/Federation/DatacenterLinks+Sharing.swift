@@ -23,6 +23,7 @@ public protocol SharingPorts: Sendable {
 final class Sharing: Sendable {
     let service: CopyService
     let follower: CopyFollower
+    let revocations: RevocationRecorder
     let offers: Mutex<[PrimaryService: PrimaryService.Responder]>
     let others: Others = .init()
 
@@ -35,6 +36,7 @@ final class Sharing: Sendable {
             others.ports.withLock { $0 }?.isMigrating(state) ?? true
         }
         self.service = service
+        self.revocations = RevocationRecorder(server, logger: logger)
         self.follower = CopyFollower(server, hasAccessControl: access != .off, logger: logger)
         self.offers = Mutex([.copy: service.answer])
     }
@@ -71,7 +73,7 @@ extension DatacenterLinks {
     /// Runs until cancelled.
     public func keepCopy(_ others: any SharingPorts) async {
         self.sharing.others.ports.withLock { $0 = others }
-        async let _: Void = RevokedTokens.keep(at: self.ports, leads: { self.ports.isLeader }, logger: self.logger)
+        async let _: Void = self.sharing.revocations.run { self.ports.isLeader }
         await self.sharing.follower.run(
             over: self, leads: { self.ports.isLeader && self.known?.membership.successor == nil },
             keepState: others.keepState)
@@ -113,8 +115,11 @@ extension DatacenterLinks {
         try await self.contact(self.known?.membership.primary).askPrimary(service, body, timeout: timeout)
     }
 
+    /// A primary has all records. It only stores its notes of revoked tokens, so that they outlast a stop after the response.
     public func catchUp() async -> Bool? {
-        self.known?.membership.primary == nil ? true : await self.sharing.follower.catchUp(over: self)
+        if self.known?.membership.primary != nil { return await self.sharing.follower.catchUp(over: self) }
+        await self.sharing.revocations.flush()
+        return true
     }
 
     public var copyStatus: CopyStatus? {

@@ -1,6 +1,4 @@
 import AccessPolicy
-import ClusterAPI
-import Logging
 import Registry
 import Units
 
@@ -9,7 +7,7 @@ import Units
 public struct RevokedTokens: Sendable {
     /// The name of such a document is the accessor. Its body is the token's time of creation, because accessors can be used again.
     public static let kind: String = "revoked-token"
-    private static let mostKept: UInt32 = 10_000
+    static let mostKept: UInt32 = 10_000
 
     /// Tokens also go by a restore, a join and `accept`. Those change this value.
     private struct Source: Equatable {
@@ -60,41 +58,5 @@ public struct RevokedTokens: Sendable {
         var seen: Set<String> = []
         self.unstored = self.unstored.reversed().filter { seen.insert($0.name).inserted }.reversed()
         return self.unstored
-    }
-}
-
-extension RevokedTokens {
-    /// Runs until cancelled. Each server looks, so a new leader stores what the old one has not.
-    public static func keep(at server: any ServerAPI, leads: @Sendable () -> Bool, logger: Logger) async {
-        var revocations: RevokedTokens = .init()
-        var hasWarned: Bool = false
-        while !Task.isCancelled {
-            let seen: (missing: [Document], watch: [WatchKey], index: LogIndex)? = server.currentView?.reading {
-                state in
-                let kinds: [String] =
-                    state.hasLinksDocument ? [AccessToken.kind, Registry.copyKind] : [Registry.linksKind]
-                return (
-                    revocations.missing(in: state, at: SystemClock.wallTime()),
-                    kinds.flatMap { state.changes(ofDocuments: $0).watch }, state.appliedIndex
-                )
-            }
-            do throws(ClusterError) {
-                if let seen, seen.missing.isEmpty {
-                    try await server.waitForChange(of: seen.watch, after: seen.index, timeout: .seconds(600))
-                    // Changes that come together share one look.
-                    try? await Task.sleep(for: .milliseconds(20))
-                    continue
-                }
-                if let seen, leads() {
-                    try await DocumentStore(server).putAll(Array(seen.missing.prefix(1000)), newestKept: Self.mostKept)
-                    hasWarned = false
-                }
-            } catch {
-                if !Task.isCancelled, leads(), !exchange(&hasWarned, with: true) {
-                    logger.warning("revoked tokens were not noted yet", metadata: ["reason": "\(error)"])
-                }
-            }
-            try? await Task.sleep(for: .milliseconds(500))
-        }
     }
 }

@@ -189,7 +189,7 @@ def test_a_revocation_at_the_old_primary_outlasts_a_promotion(pair):
     second.any_server().kill()
     first.sees(second, "failing")
     assert "does not reach dc2" in old.serai("acl", "token", "delete", "-id", revoked.accessor).stderr
-    old.stop()
+    old.kill()
     second.any_server().start()
     eventually(lambda: second.agent().serai("datacenter", "promote", "-force", check=False).returncode == 0)
     assert second.knows(revoked)

@@ -27,9 +27,10 @@ extension HTTPAPI {
         guard isShared(state.registry) else { return try await here() }
         if let response = try await self.forwardToPrimary(request, links, state) { return response }
         let response: APIResponse = try await here()
-        guard response.status == 200, !request.method.isRead, case let names = links.unreached, !names.isEmpty else {
-            return response
-        }
+        guard response.status == 200, !request.method.isRead else { return response }
+        _ = await links.catchUp()
+        let names: [String] = links.unreached
+        if names.isEmpty { return response }
         return response.warning(
             "the change does not reach \(names.joined(separator: ", ")) now: serai datacenter list shows why")
     }

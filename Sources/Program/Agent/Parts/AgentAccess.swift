@@ -38,7 +38,9 @@ struct AgentAccess: NodePart {
                 firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() },
                 awaitCopy: { secret in
                     // Without the primary, the last copy decides.
-                    if let links = server.datacenters, await links.catchUp() == nil { return false }
+                    if server.primaryDatacenter != nil, let links = server.datacenters, await links.catchUp() == nil {
+                        return false
+                    }
                     return await migration?.awaitCopy(ofToken: secret) ?? true
                 })
             self.callers = callers
