@@ -16,7 +16,9 @@ extension ServerMigration: LinkedRelay {
     }
 
     public var takesFarRequests: Bool {
-        guard let record = self.cluster.currentView?.reading({ MigrationRecord(in: $0) }) else { return false }
+        guard let view = self.cluster.currentView else { return false }
+        // After a start, the relay counts as active until it has seen that there is no migration.
+        guard let record = view.reading({ MigrationRecord(in: $0) }) else { return true }
         return record.federation != nil || record.phase == .finished
     }
 
