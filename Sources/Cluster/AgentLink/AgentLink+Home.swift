@@ -5,6 +5,7 @@ import FoundationEssentials
 import Logging
 import NodeParts
 import Protocol
+import Registry
 import Synchronization
 import Transport
 import Units
@@ -43,13 +44,31 @@ extension AgentLink {
     /// The wall clock at the start, plus the time since.
     private var steadyTime: UInt64 { self.clockOrigin &+ SystemClock.now().rawValue }
 
+    /// Without default deny, agents and programs fill new servers before the restore. Config entries return only with the backup,
+    /// so proxies would lose their intentions and routes. A server that does not respond counts as one without entries.
+    private func lacksEntries(_ cluster: PeerCluster, at address: String, _ pool: PeerPool) async -> Bool {
+        let kinds: [String] = self.settings.kindsThatDecideCalls
+        guard !cluster.isEmpty, self.state.withLock({ $0.home.isFoundedAnew(cluster) }),
+            self.views.hasDocuments(of: kinds)
+        else { return false }
+        let topic: ViewTopic = .documents(kinds: kinds)
+        var request: PeerRequest = .init()
+        (request.view.kind, request.view.key) = (topic.kind, Data(topic.key))
+        var rows: PartialRegistry = .init()
+        guard let response = await pool.ask(request, of: address, timeout: .seconds(2)),
+            (try? rows.apply(Array(response.view.difference))) != nil
+        else { return true }
+        return kinds.allSatisfy { rows.registry.documents($0).value.isEmpty }
+    }
+
     /// Throws unless the agent may use the server that has granted this lease.
-    func demandHome(_ lease: PeerResponse, at address: String, _ pool: PeerPool) throws(TransportError) {
+    func demandHome(_ lease: PeerResponse, at address: String, _ pool: PeerPool) async throws(TransportError) {
+        let lacksEntries: Bool = await self.lacksEntries(lease.ack.cluster, at: address, pool)
         let (verdict, hasChanged, isNews): (HomeCluster.Verdict, Bool, Bool) = self.state.withLock { state in
             let before: HomeCluster.Stored = state.home.stored
             let verdict: HomeCluster.Verdict = state.home.judge(
                 lease.ack.hasCluster ? lease.ack.cluster : nil, servers: Array(lease.ack.servers.prefix(32)),
-                at: self.steadyTime)
+                lacksEntries: lacksEntries, at: self.steadyTime)
             let hadStandIn: Bool = state.standIn != nil
             if verdict == .empty, state.standIn?.address ?? address == address {
                 state.standIn = StandIn(address: address, isInCatalog: lease.errorCode != NodeProtocol.unknownNode)
@@ -106,7 +125,7 @@ extension AgentLink {
                 "Only new, empty servers respond. This agent keeps the services and permissions that it knew before.",
             remedy:
                 "Restore a backup, or start the old servers. If the cluster is empty on purpose, the agent follows it after the "
-                + "first key, service, policy or token is written.",
+                + "first key, service, policy or token is written. If its proxies depend on config entries, it waits for the first of those.",
             command: "serai snapshot restore backup.snap")
     }
 

@@ -123,7 +123,7 @@ extension AgentLink {
                 throw error
             }
             if response.error.isEmpty {
-                try self.demandHome(response, at: address, connections.pool)
+                try await self.demandHome(response, at: address, connections.pool)
             } else {
                 self.noteNoLease(at: address, nil)
             }

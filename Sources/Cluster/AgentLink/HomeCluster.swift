@@ -54,8 +54,12 @@ public struct HomeCluster: Sendable {
     }
 
     /// Judges a server that grants the lease. With `use`, its cluster becomes the agent's.
-    /// - Parameter cluster: nil for a server of an older version.
-    public mutating func judge(_ cluster: PeerCluster?, servers: [String], at now: UInt64) -> Verdict {
+    /// - Parameters:
+    ///   - cluster: nil for a server of an older version.
+    ///   - lacksEntries: true if this agent's proxies depend on config entries, and that cluster has none. It then counts as empty.
+    public mutating func judge(
+        _ cluster: PeerCluster?, servers: [String], lacksEntries: Bool = false, at now: UInt64
+    ) -> Verdict {
         guard let cluster else {
             // Such a server may belong to any cluster.
             (self.stored, self.silentSince, self.isReleased) = (Stored(), now, false)
@@ -67,7 +71,7 @@ public struct HomeCluster: Sendable {
         let isMismatched: Bool = cluster.datacenter != self.datacenter
         if isMismatched, !self.isMismatched, !self.isSilent(for: Self.moment, at: now) { return .notYet }
         if let present = self.stored.present, present.history != offered.history, !self.isReleased {
-            let verdict: Verdict = self.judge(offered, after: present, at: now)
+            let verdict: Verdict = self.judge(offered, after: present, lacksEntries: lacksEntries, at: now)
             guard verdict == .use else { return verdict }
         }
         if self.isReleased, self.stored.present?.history != offered.history { self.stored.former = nil }
@@ -80,7 +84,7 @@ public struct HomeCluster: Sendable {
         return .use
     }
 
-    private mutating func judge(_ offered: Known, after present: Known, at now: UInt64) -> Verdict {
+    private mutating func judge(_ offered: Known, after present: Known, lacksEntries: Bool, at now: UInt64) -> Verdict {
         if self.isFormer(founding: offered.founding, history: offered.history) {
             self.stored.former = nil
             return .use
@@ -95,7 +99,7 @@ public struct HomeCluster: Sendable {
         } else if !isInPlace, offered.history == 0 || !self.isSilent(for: Self.moment, at: now) {
             return .notYet
         }
-        if offered.isEmpty, !present.isEmpty, !isRelated {
+        if offered.isEmpty || lacksEntries, !present.isEmpty, !isRelated {
             self.emptySince = self.emptySince ?? now
             if now < (self.emptySince ?? now) + Self.emptyTime.rawValue { return .empty }
         }
@@ -103,6 +107,12 @@ public struct HomeCluster: Sendable {
             self.stored.former = self.stored.former ?? present
         }
         return .use
+    }
+
+    /// True if new servers have founded this cluster, and have not restored a backup since.
+    public func isFoundedAnew(_ cluster: PeerCluster) -> Bool {
+        guard let present = self.stored.present else { return false }
+        return cluster.founding != present.founding && cluster.history == cluster.founding
     }
 
     private func isSilent(for time: Nanoseconds, at now: UInt64) -> Bool { now >= self.silentSince + time.rawValue }

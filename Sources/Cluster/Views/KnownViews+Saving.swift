@@ -158,5 +158,5 @@ extension KnownViews {
 
 extension ViewTopic {
     public var isOfKeys: Bool { if case .keys = self { true } else { false } }
-    fileprivate var isOfDocuments: Bool { if case .documents = self { true } else { false } }
+    var isOfDocuments: Bool { if case .documents = self { true } else { false } }
 }
