@@ -1,4 +1,4 @@
-# takes: 140 s
+# takes: 180 s
 # needs: envoy
 # root: it sets rules of nftables
 """New servers have the cluster's key, but not its data or not its datacenter."""
@@ -6,7 +6,7 @@
 import advice
 import doctor
 import pytest
-from harness import PRODUCTION, SERAI, Cluster, Load, Mesh, Setting, eventually, run, stays
+from harness import OPEN, PRODUCTION, SERAI, Cluster, Load, Mesh, Setting, eventually, run, stays
 from rivals import add_agent, addresses, found, side, walled
 
 KEEPS = "only an empty cluster responds"
@@ -41,6 +41,37 @@ def test_dns_and_the_mesh_go_on_until_the_restore(folder, envoy):
             advice.follow(cluster, agent, finding, token=cluster.operator)
             eventually(lambda: all(node.logged("the servers have another history") for node in cluster.agents))
             stays(lambda: agent.dig("api.service.consul") == known and side(agent) == "old", seconds=3)
+
+
+@pytest.mark.parametrize("ending", ["restore", "entry"])
+def test_without_access_control_proxies_keep_their_entries(folder, envoy, ending):
+    with Cluster(folder, OPEN.sized(servers=1, agents=2)) as cluster, Mesh(cluster, envoy) as mesh:
+        agent, server = cluster.agent(), cluster.servers[0]
+        mesh.service("api", cluster.agent(2))
+        web, guest = (mesh.service(name, agent, upstreams=["api"]) for name in ("web", "guest"))
+        deny = {"Kind": "service-intentions", "Name": "api", "Sources": [{"Name": "guest", "Action": "deny"}]}
+        mesh.write(deny)
+        web.reaches("api")
+        eventually(lambda: not guest.call("api", timeout=2).ok)
+        server.serai("snapshot", "save", folder / "backup.snap")
+
+        def is_as_before():
+            return web.call("api").ok and not guest.call("api", timeout=2).ok
+
+        rebuild(cluster)
+        # Agents and programs fill the new servers.
+        eventually(lambda: {"api", "web"} <= set(server.get("/v1/catalog/services")))
+        agent.put("/v1/kv/lock", "1")
+        stays(is_as_before, seconds=8)
+        doctor.finds(agent, "cluster-empty")
+        if ending == "restore":
+            server.serai("snapshot", "restore", folder / "backup.snap")
+        else:
+            server.put("/v1/config", deny)
+        eventually(lambda: all(node.logged("the servers have another history") for node in cluster.agents))
+        if ending == "entry":
+            eventually(is_as_before)
+        stays(is_as_before, seconds=3)
 
 
 @pytest.mark.parametrize("path", ["/v1/kv/first", "/v1/agent/service/register"])
