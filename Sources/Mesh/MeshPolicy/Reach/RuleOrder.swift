@@ -76,7 +76,12 @@ struct RuleOrder {
         }
         let cover: [Int] = self.comparison.cover(of: item.requests, among: items[..<end].lazy.map(\.requests))
         let wider: Int? = cover.first { !self.comparison.covers(item.requests, items[$0].requests) }
-        if let guarding = items[(wider ?? end)...].first(where: { self.keepsBack(item, $0) }) {
+        // A guard does not count if its requests end earlier, as those of a route's copy for a second listener do.
+        let earlier: ArraySlice<Item> = items[..<(wider ?? end)]
+        let guarding: Item? = items[earlier.endIndex...].first { other in
+            self.keepsBack(item, other) && !earlier.contains { self.comparison.covers($0.requests, other.requests) }
+        }
+        if let guarding {
             self.note(.unused, item, "has no effect: it demands no JWT, and so stays behind", guarding)
             return items.append(item)
         }
