@@ -71,17 +71,26 @@ private struct Search {
                 callers[upstream.destinationName.asciiLowercased] = block.destinationServiceName
             }
         }
-        for gateway in self.registry.documents(ConfigEntry.Kind.ingressGateway.rawValue).value.map(\.name) {
+        for gateway in self.gateways(.ingressGateway) {
             for behind in self.registry.services(behindIngressGateway: gateway, among: []) {
                 callers[behind.service.asciiLowercased] = gateway
             }
         }
-        for gateway in self.registry.documents(ConfigEntry.Kind.apiGateway.rawValue).value.map(\.name) {
+        for gateway in self.gateways(.apiGateway) {
             for service in self.registry.apiGateway(gateway)?.services ?? [] {
                 callers[service.asciiLowercased] = gateway
             }
         }
         return callers.filter { !$0.key.isEmpty && $0.key != Intention.anyone }
+    }
+
+    /// Linked datacenters share their entries, so an entry alone does not say that its service belongs here.
+    private func belongsHere(_ service: String) -> Bool {
+        !self.registry.hasLinksDocument || !self.registry.instances(ofService: service).value.isEmpty
+    }
+
+    private func gateways(_ kind: ConfigEntry.Kind) -> [String] {
+        self.registry.documents(kind.rawValue).value.map(\.name).filter(self.belongsHere)
     }
 
     /// The routes of API gateways whose status says that they don't work.
@@ -100,6 +109,7 @@ private struct Search {
 
     mutating func deadEnds(of service: String, caller: String?) -> [DeadRoute] {
         let kinds: [ConfigEntry.Kind] = Self.kinds.filter { self.registry.configEntry($0, service).value != nil }
+        guard caller != nil || self.belongsHere(service) else { return [] }
         // Entries are checked when they are written, so each chain can be built.
         guard case .success(let chain) = self.chains.chain(of: service).value else { return [] }
         let isRegistered: Bool = !self.registry.instances(ofService: service).value.isEmpty
