@@ -31,7 +31,7 @@ struct TrustHandlers: Sendable {
         return .bool(request, true)
     }
 
-    /// What this server has signed under `?root`.
+    /// Lists the services, by node, whose leaves this server has signed under `?root`.
     func signed(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         guard request.isFromAgent else { throw APIError(403, "only agents can use this route") }
         let found: ServicesByNode = try self.mesh.requireAuthority().services(signedUnder: request.query["root"])
@@ -42,7 +42,8 @@ struct TrustHandlers: Sendable {
         let authority: MeshAuthorityService = try self.mesh.requireAuthority()
         let registry: Registry = try await api.view(.default).registry
         var found: OldRoots = .init()
-        found.OtherDatacenters = api.cluster.otherDatacenters
+        (found.ActiveRoot, found.OtherDatacenters) = (registry.meshRoots?.activeID ?? "", api.cluster.otherDatacenters)
+        found.SilentPeers = try api.server.peerings?.statuses(in: registry).count { $0.state == .failing } ?? 0
         guard let roots = registry.meshRoots, roots.roots.count > 1 else { return .json(request, encoding: found) }
         found.Roots = roots.roots.filter { !$0.isActive }.map(\.id)
         if registry.primaryDatacenter == nil, let own = (try? authority.authority(in: registry))?.authority {

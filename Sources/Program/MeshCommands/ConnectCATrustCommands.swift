@@ -36,7 +36,7 @@ struct ConnectCADistrust: AsyncParsableCommand {
 
               serai connect ca distrust -rotate
 
-            Exit status: 0 when it is done, 2 if the change has not reached a datacenter, 1 for an error.
+            Exit status: 0 when it is done, 2 if the change has not reached a datacenter or peer, 1 for an error.
             """)
     @Flag(name: .customLong("rotate"), help: "Create a new root first.") var rotates: Bool = false
     @Flag(name: .customLong("dry-run"), help: "Only name the proxies that may depend on an old root.")
@@ -63,12 +63,15 @@ struct ConnectCADistrust: AsyncParsableCommand {
         var report: Report = try await self.report(client, until: .now + .nanoseconds(self.isDry ? 0 : time.rawValue))
         if self.api.format != .json { self.show(report) }
         if !self.isDry, !report.Roots.isEmpty {
-            let reply: AgentReply = try await client.demand(.DELETE, Self.path, failing: "Error removing the old roots")
-            (report.Distrusted, report.Warning) = (true, reply.headers["x-serai-warning"])
+            _ = try await client.demand(.DELETE, Self.path, failing: "Error removing the old roots")
+            report.Distrusted = true
         }
+        if !self.isDry { report.Warning = try await Self.laggards(client) }
         if self.api.format == .json { Output.line(try JSONText.indented(report)) }
         if let warning = report.Warning {
-            throw CommandFailure("Some datacenters still trust the old roots: \(warning.printable)", code: 2)
+            throw CommandFailure(
+                "These may still trust an old root: \(warning.printable). Check the link, and run this command again with a global token",
+                code: 2)
         }
         if report.Distrusted, self.api.format != .json { Output.line("Only the active root is trusted now.") }
     }
@@ -88,16 +91,38 @@ struct ConnectCADistrust: AsyncParsableCommand {
         }
     }
 
-    private static func look(_ client: APIClient) async throws -> Report {
-        func oldRoots(_ client: APIClient) async throws -> OldRoots {
-            try await client.demand(.GET, Self.path, failing: "Error reading the old roots").decoded(OldRoots.self)
+    private static func oldRoots(_ client: APIClient, in datacenter: String? = nil) async throws -> OldRoots {
+        var client: APIClient = client
+        client.datacenter = datacenter ?? client.datacenter
+        return try await client.demand(.GET, Self.path, failing: "Error reading the old roots").decoded(OldRoots.self)
+    }
+
+    /// Asks each datacenter which roots it trusts, because a link that was cut a moment ago still looks fine.
+    /// - Returns: nil if all trust only this one's active root, and all peers respond.
+    private static func laggards(_ client: APIClient) async throws -> String? {
+        let end: ContinuousClock.Instant = .now + .seconds(5)
+        while true {
+            let own: OldRoots = try await Self.oldRoots(client)
+            if own.ActiveRoot.isEmpty { return nil }
+            var (names, silentPeers): ([String], Int) = (own.Roots.isEmpty ? [] : ["this datacenter"], own.SilentPeers)
+            for name in own.OtherDatacenters.sorted() {
+                Progress.show("Asking \(name.printable)")
+                let far: OldRoots? = try? await Self.oldRoots(client, in: name)
+                if far?.Roots != [] || far?.ActiveRoot != own.ActiveRoot { names.append(name) }
+                silentPeers += far?.SilentPeers ?? 0
+            }
+            if silentPeers > 0 { names.append("the peers that serai peering list shows as FAILING") }
+            if names.isEmpty { return nil }
+            if ContinuousClock.now >= end { return names.joined(separator: ", ") }
+            try await Task.sleep(for: .milliseconds(250))
         }
-        let own: OldRoots = try await oldRoots(client)
+    }
+
+    private static func look(_ client: APIClient) async throws -> Report {
+        let own: OldRoots = try await Self.oldRoots(client)
         var report: Report = .init(Roots: own.Roots, Dependents: own.dependents(in: ""))
         for name in own.OtherDatacenters.sorted() {
-            var far: APIClient = client
-            far.datacenter = name
-            guard let found = try? await oldRoots(far) else {
+            guard let found = try? await Self.oldRoots(client, in: name) else {
                 if !own.Roots.isEmpty { report.Dependents.append("all proxies in \(name), which can't be asked") }
                 continue
             }
