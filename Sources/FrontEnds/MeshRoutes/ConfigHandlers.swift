@@ -22,13 +22,16 @@ enum ConfigHandlers {
         // A conflict tells about other entries.
         try request.require(entry.kind.needToWrite(entry.name))
         if entry.runsCode { try request.require(.write(.mesh)) }
+        if try request.flag("dry-run") == true {
+            return try await self.store(entry, ifModifiedAt: nil, isDry: true, api, request)
+        }
         return try await self.atPrimary(entry.kind, entry.name, given, api, request) { () throws(APIError) in
             try await self.store(entry, ifModifiedAt: given, api, request)
         }
     }
 
     private static func store(
-        _ entry: ConfigEntry, ifModifiedAt given: UInt64?, _ api: HTTPAPI, _ request: APIRequest
+        _ entry: ConfigEntry, ifModifiedAt given: UInt64?, isDry: Bool = false, _ api: HTTPAPI, _ request: APIRequest
     ) async throws(APIError) -> APIResponse {
         do throws(ConfigEntryError) { try entry.validate() } catch { throw APIError(error) }
         // The entry's chain shows the entries of these services, and its proxies get their instances.
@@ -52,6 +55,7 @@ enum ConfigHandlers {
         // A change of the mode may be the first of several writes. An export can always come last.
         let cut: String? = self.callsToPeersCut(by: entry, in: registry, shownTo: request.caller)
         if let cut, entry.kind == .exportedServices { throw APIError(500, "nothing was exported: " + cut) }
+        if isDry { return cut.map(APIResponse.bool(request, true).warning) ?? .bool(request, true) }
         let isWritten = try await api.write(request, needs: nil) {
             documents throws(ClusterError) in
             try await documents.prepareServers(for: entry.featureLevel)

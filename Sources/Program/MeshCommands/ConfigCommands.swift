@@ -128,27 +128,54 @@ struct ConfigWrite: AsyncParsableCommand {
     var cas = false
     @Option(name: .customLong("modify-index"), help: "The ModifyIndex that -cas compares with.")
     var modifyIndex: UInt64 = 0
+    @Flag(name: .customLong("dry-run"), help: "Only check the entry, and say which calls it would cut.")
+    var isDry: Bool = false
     @Argument(help: .init("A file of JSON or HCL; - is standard input.", valueName: "file")) var files: [String] = []
 
     func run() async throws {
         guard self.files.count == 1 else {
             throw CommandFailure("Must provide exactly one positional argument to specify the config entry to write")
         }
+        if self.isDry, self.cas { throw CommandFailure("Error! -dry-run can't be used with -cas") }
         let entry = try EntryFile.read(self.files[0])
         let name = try EntryName(of: entry)
         let client: APIClient = try self.api.client()
         // The server judges the entry. It may be of a later version.
         let new: ConfigEntry? = try? ConfigEntry(reading: entry)
         let interruptions: [String] = await client.interruptions(of: name, becoming: new)
-        let answer = try await client.demand(
-            .PUT, "/v1/config", query: self.cas ? [("cas", "\(self.modifyIndex)")] : [],
-            body: Array(entry.json.utf8), failing: "Error writing config entry \(name.text)")
+        func put(_ query: [(String, String)]) async throws -> AgentReply {
+            try await client.demand(
+                .PUT, "/v1/config", query: query, body: Array(entry.json.utf8),
+                failing: "Error writing config entry \(name.text)")
+        }
+        var cut: String?
+        if self.isDry || entry.json.contains("MeshGateway") || entry.json.contains("mesh_gateway") {
+            // An older server ignores `dry-run`. No entry has this index, so it writes nothing.
+            let query: [(String, String)] = [("dry-run", "true"), ("cas", "\(Int64.max)")]
+            // A secondary tries the entry against its copy, but the primary decides on the write.
+            let trial: AgentReply? = self.isDry ? try await put(query) : try? await put(query)
+            cut = trial?.headers["x-serai-warning"]
+            if let cut { Output.error("Warning: \(name.text): \(cut)") }
+            if self.isDry {
+                guard trial?.text == "true" else { throw CommandFailure("Error! -dry-run needs a newer server") }
+                for problem in (new?.settingsWithoutEffect ?? []) + interruptions {
+                    Output.error("Warning: \(name.text): \(problem)")
+                }
+                return self.api.showDone("Config entry is valid, and was not written: \(name.text)")
+            }
+            if cut != nil, Question.canBeAsked, !Question.isAgreed("Type yes to write it: ") {
+                throw CommandFailure("Nothing was changed.")
+            }
+        }
+        let answer: AgentReply = try await put(self.cas ? [("cas", "\(self.modifyIndex)")] : [])
         guard answer.text == "true" else {
             throw CommandFailure("Config entry not updated: \(name.text)")
         }
         self.api.showDone("Config entry written: \(name.text)")
         if name.hasIntentions { await client.warnOfOutdatedProxies(of: name.name) }
-        if let warning = answer.headers["x-serai-warning"] { Output.error("Warning: \(name.text): \(warning)") }
+        if let warning = answer.headers["x-serai-warning"], warning != cut {
+            Output.error("Warning: \(name.text): \(warning)")
+        }
         guard let new else {
             return Output.error(
                 "Warning: \(name.text): this program can't read the entry, so it is unknown whether all its settings "

@@ -78,16 +78,16 @@ struct ServicesExport: AsyncParsableCommand {
             try reply.demandSuccess(failing: "Error reading config entry exported-services/default")
             entry = try reply.decoded(ExportsEntry.self)
         }
-        let written: AgentReply = try await client.demand(
-            .PUT, "/v1/config", query: [("cas", "\(entry.ModifyIndex ?? 0)")],
-            body: JSONText.body(entry.adding(self.name, for: peers)), failing: "Error writing config entry")
-        guard try written.decoded(Bool.self) else { return false }
-        if let warning = written.headers["x-serai-warning"] { Output.error("Warning: \(warning)") }
         if !entry.exports(self.name), await self.mayHaveSidecars(client) {
             Output.error(
                 "Warning: A sidecar that is older than the first peering closes its open connections at its first export"
             )
         }
+        let written: AgentReply = try await client.demand(
+            .PUT, "/v1/config", query: [("cas", "\(entry.ModifyIndex ?? 0)")],
+            body: JSONText.body(entry.adding(self.name, for: peers)), failing: "Error writing config entry")
+        guard try written.decoded(Bool.self) else { return false }
+        if let warning = written.headers["x-serai-warning"] { Output.error("Warning: \(warning)") }
         return true
     }
 
