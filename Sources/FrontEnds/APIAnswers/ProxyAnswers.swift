@@ -1,5 +1,6 @@
 import JSON
 import LocalAgent
+import Registry
 
 /// `/v1/agent/connect/proxies`
 public struct ProxyStatus: Codable, Sendable {
@@ -8,8 +9,12 @@ public struct ProxyStatus: Codable, Sendable {
         public var Text: String
         /// A `ProxyStream.Problem.Code`. Nil from older agents.
         public var Code: String?
+        /// Both are nil unless the service is in another cluster.
+        public var Datacenter: String?
+        public var Peer: String?
 
         public var isIgnoredSetting: Bool { self.has(.ignoredSetting, releasedText: "a proxy can't obey a setting") }
+        public var isOfCutGateways: Bool { self.Code == ProxyStream.Problem.Code.cutGateways.rawValue }
         public var isUnresolvedHost: Bool {
             self.has(.unresolvedHost, releasedText: "a terminating gateway can't resolve")
         }
@@ -58,7 +63,12 @@ extension ProxyStatus {
             Since: stream.since == 0 ? "" : RFC3339.format(stream.since, digits: 0),
             LastAnswer: stream.lastAnswer.map { RFC3339.format($0, digits: 0) } ?? "", Unreachable: stream.unreachable,
             Connected: stream.isConnected,
-            Problems: stream.problems.map { Problem(Service: $0.service, Text: $0.text, Code: $0.code.rawValue) },
+            Problems: stream.problems.map {
+                let peer: String? = $0.place.flatMap(Place.peer(of:))
+                return Problem(
+                    Service: $0.service, Text: $0.text, Code: $0.code.rawValue,
+                    Datacenter: peer == nil ? $0.place : nil, Peer: peer)
+            },
             Resources: stream.resources.map {
                 ResourceType(
                     Type: $0.type, Wanted: $0.wanted, Accepted: $0.accepted, Answers: $0.answers, Waiting: $0.isWaiting,

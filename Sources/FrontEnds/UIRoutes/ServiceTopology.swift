@@ -137,10 +137,14 @@ struct TopologyHandlers {
         // Our own parameter: the answer also says who has called whom. That changes without an index.
         if try request.flag("traffic") == true {
             let traffic = try await self.traffic.everywhere(api, request, seconds: 86_400).traffic.withoutSubsets
+            let registry: Registry = try await api.view(.stale).registry
+            let remote: [RemoteUpstream] = registry.remoteUpstreams(
+                of: name, in: api.cluster.identity.datacenter, for: caller)
+            let health: [String: TargetHealth] = await api.cluster.health(ofFar: remote.map(\.target), policy: registry)
             return try await api.read(
                 request, { $0.topology(of: name, for: caller, fallback: fallback, traffic: traffic) }
             ) {
-                self.answer(api, request, $0, $1)
+                self.answer(api, request, $0, $1, remote: remote.map { ($0, health[$0.target.id] ?? .unknown) })
             }
         }
         return try await api.readCached(
@@ -150,7 +154,8 @@ struct TopologyHandlers {
     }
 
     private func answer(
-        _ api: HTTPAPI, _ request: APIRequest, _ topology: ServiceTopology, _ mark: ReadHeaders
+        _ api: HTTPAPI, _ request: APIRequest, _ topology: ServiceTopology, _ mark: ReadHeaders,
+        remote: [(upstream: RemoteUpstream, health: TargetHealth)] = []
     ) -> APIResponse {
         let datacenter = api.cluster.identity.datacenter
         return .json(request, mark: mark, capacity: 4096) { writer in
@@ -161,6 +166,9 @@ struct TopologyHandlers {
                 if let plain = topology.plain { writer.field("PlainConnections", plain.connections) }
                 writer.array("Upstreams", topology.upstreams) { $0.serviceLine($1.line, datacenter, $1.link) }
                 writer.array("Downstreams", topology.downstreams) { $0.serviceLine($1.line, datacenter, $1.link) }
+                if !remote.isEmpty {
+                    writer.array("RemoteUpstreams", remote) { $0.remoteUpstream($1.upstream, $1.health) }
+                }
                 writer.field("FilteredByACLs", topology.isFiltered)
             }
         }

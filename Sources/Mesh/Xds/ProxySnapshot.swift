@@ -41,6 +41,7 @@ public struct ProxySnapshot: Sendable, Equatable {
         public var node = ""
         public var reason: String
         var code: ProxyStream.Problem.Code = .other
+        var place: String?
     }
 
     public enum Role: Sendable, Equatable {

@@ -172,12 +172,17 @@ struct ExplainingAgent {
             } else {
                 explained = try await self.explain(target, in: datacenter)
             }
+            var silence: String = "\(explained.Peer ?? explained.Datacenter) does not respond"
+            if explained.Silent != true, await self.hasCutGateways(to: explained) {
+                silence = "nothing passes the mesh gateways to \(explained.Peer ?? explained.Datacenter)"
+                (explained.Silent, explained.Doubts) = (true, (explained.Doubts ?? []) + [silence])
+            }
             let health: TargetHealth = .init(
                 hasInstance: !explained.Instances.isEmpty, isSilent: explained.Silent == true)
             if health == .unknown, !explained.Instances.isEmpty {
                 lastKnown = lastKnown ?? (found.Targets.count, explained)
                 (explained.Instances, explained.Doubts, explained.Gateways) = ([], nil, nil)
-                explained.Problem = "\(explained.Peer ?? explained.Datacenter) does not respond, so it comes last"
+                explained.Problem = "\(silence), so it comes last"
             }
             found.Targets.append(explained)
             guard health == .healthy else { continue }

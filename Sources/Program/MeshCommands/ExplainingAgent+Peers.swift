@@ -143,6 +143,18 @@ extension ExplainingAgent {
 
     // MARK: - Mesh gateways
 
+    /// Only an agent whose proxies call the target probes the way there.
+    func hasCutGateways(to target: ConnectionReport.Target) async -> Bool {
+        guard target.Remote == true || target.Peer != nil,
+            let proxies = try? await self.client.send(.GET, "/v1/agent/connect/proxies").decoded([ProxyStatus].self)
+        else { return false }
+        let datacenter: String? = target.Peer == nil ? target.Datacenter.asciiLowercased : nil
+        return proxies.flatMap { $0.Problems ?? [] }.contains {
+            $0.isOfCutGateways && $0.Peer == target.Peer && $0.Datacenter == datacenter
+                && $0.Service.asciiLowercased == target.Service.asciiLowercased
+        }
+    }
+
     /// Whether one is healthy. Nil if that is unknown.
     private func hasMeshGateway() async throws -> Bool? {
         let query: [(String, String?)] = self.remote == nil ? [] : [("dc", self.remote), ("stale", "")]

@@ -246,6 +246,8 @@ def test_calls_leave_a_datacenter_whose_gateways_are_cut_off(world):
         seconds = time.monotonic() - begun
         print(f"calls have left the gateways of dc2 after {seconds:.2f} s; goal 10 s")
         assert message in world.status() and world.home.cluster.links()["dc2"]["State"] == "active"
+        explained = near.node.serai("connect", "explain", "web", "store", check=False).stdout
+        assert "nothing passes the mesh gateways to dc2" in " ".join(explained.split()) and "dc3" in explained
     finally:
         change("delete")
     world.leads("store", {"dc2"})

@@ -208,6 +208,22 @@ def test_an_export_that_would_cut_calls_to_a_peer_is_refused(world):
         node.serai(*words)
 
 
+def test_a_change_of_the_mode_says_beforehand_which_calls_it_cuts(world):
+    node, path = world.west.cluster.agent(), "/v1/config/service-defaults/mesh-gateway"
+    before = node.ask(path).text
+    entry = {"Kind": "service-defaults", "Name": "mesh-gateway", "MeshGateway": {"Mode": "remote"}}
+    said = node.serai("config", "write", "-dry-run", "-", stdin=json.dumps(entry))
+    assert "ends the calls of web" in said.stderr and "was not written" in said.stdout
+    assert node.ask(path).text == before
+    wrong = node.serai("config", "write", "-dry-run", "-", stdin=json.dumps(entry | {"Protocol": "?"}), check=False)
+    assert wrong.returncode == 1 and "Protocol" in wrong.stderr
+
+
+def test_the_topology_has_the_upstreams_at_a_peer(world):
+    found = world.west.cluster.agent().get("/v1/internal/ui/service-topology/web?kind=&traffic")["RemoteUpstreams"]
+    assert found == [{"Name": name, "Peer": "east", "Health": "healthy"} for name in ("api", "db")]
+
+
 def test_a_first_export_keeps_the_connections_of_local_callers(world):
     east = world.east
     east.service("queue")

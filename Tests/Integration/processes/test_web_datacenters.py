@@ -38,17 +38,36 @@ def switch(page, name):
     page.holds("#datacenter", name)
 
 
+def take_picture(page, folder, name):
+    file = pathlib.Path(os.environ.get("SCREENSHOTS", folder), f"{name}.png")
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_bytes(base64.b64decode(page.ask("Page.captureScreenshot")["data"]))
+
+
+def register_with_sidecar(server, name, upstreams=()):
+    proxy = {"DestinationServiceName": name, "Upstreams": upstreams}
+    for service in ({"Service": name}, {"Service": f"{name}-proxy", "Kind": "connect-proxy", "Proxy": proxy}):
+        server.put("/v1/catalog/register", {"Node": "n", "Address": "10.0.0.1", "Service": service | {"Port": 80}})
+
+
 def test_pages_read_and_write_only_the_chosen_datacenter(second, browser, cluster, folder):
     def picture(name):
-        file = pathlib.Path(os.environ.get("SCREENSHOTS", folder), f"{name}.png")
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_bytes(base64.b64decode(page.ask("Page.captureScreenshot")["data"]))
+        take_picture(page, folder, name)
 
     near, far = cluster.servers[0], second.servers[0]
     for server, name in [(near, "near"), (far, "far")]:
         server.put("/v1/kv/place", name.encode())
         server.put("/v1/catalog/register", {"Node": "n", "Address": "10.0.0.1", "Service": {"Service": f"{name}-shop"}})
+    register_with_sidecar(far, "api")
+    ports = {"api": 81, "db": 82}
+    upstreams = [{"DestinationName": name, "Datacenter": "dc2", "LocalBindPort": ports[name]} for name in ports]
+    register_with_sidecar(near, "web", upstreams)
     page = Interface(browser, near, "services", cluster.operator)
+    page.visit("/ui/dc1/services/web")
+    for text in ("api in dc2", "takes calls", "db in dc2", "takes no calls"):
+        page.shows(text, ".calls")
+    picture("remote-upstreams")
+    page.visit("/ui/dc1/services")
     page.shows("near-shop")
     switch(page, "dc2")
     page.log_in(second.operator)

@@ -1,4 +1,5 @@
 import AccessPolicy
+import MeshPolicy
 import PreparedQueries
 import Registry
 import Units
@@ -43,7 +44,7 @@ public struct QueryFailover: Sendable {
         var places: [String] = service.failover.places(among: server.otherDatacenters).filter { $0 != own }
         if let own { places.insert(own, at: 0) }
         var silent: [(place: String, last: ReadView?)] = []
-        for place in places where self.instances.isEmpty {
+        for place in places {
             var rows: Rows = .noPeering
             if Place.peer(of: place) != nil {
                 if !connect { rows = await Self.imported(topic.at(place), at: server, oldest: oldest) }
@@ -54,10 +55,16 @@ public struct QueryFailover: Sendable {
                 (self.place, self.attempts) = (place, self.attempts + 1)
                 continue
             }
+            var (last, isSilent): (ReadView?, Bool) = (nil, false)
             switch rows {
             case .current(let view): self.search(view, of: place, service, connect: connect, for: caller)
-            case .silent(let last): silent.append((place, last))
+            case .silent(let view): (last, isSilent) = (view, true)
             case .noPeering: if place == own { self.place = place } else { self.attempts += 1 }
+            }
+            switch TargetHealth(hasInstance: !self.instances.isEmpty, isSilent: isSilent) {
+            case .healthy: return
+            case .unknown: silent.append((place, last))
+            case .unhealthy: break
             }
         }
         for (place, last) in silent where self.instances.isEmpty {

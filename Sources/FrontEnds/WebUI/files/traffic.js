@@ -133,7 +133,14 @@ export function traffic(signal, name, changed) {
     return { name: row.Name, isAllowed: row.Intention.Allowed || row.Intention.HasPermissions, rate, share: rate ? failing / rate : 0, pair: pairOf(row.Name) }
   }).sort((a, b) => b.share * b.rate - a.share * a.rate || b.rate - a.rate || (a.name < b.name ? -1 : 1))
 
+  /** A service in another cluster has no page here, and that cluster decides on its calls. */
+  const remote = row => ({ name: `${row.Name} ${row.Peer ? `at ${row.Peer}` : `in ${row.Datacenter}`}`, health: row.Health, isAllowed: true, rate: 0, share: 0 })
+
   function item(one, lines) {
+    if (one.health) {
+      const [state, text] = { healthy: ['passing', 'takes calls'], unhealthy: ['critical', 'takes no calls'] }[one.health] ?? ['unknown', 'does not respond']
+      return h('li', { key: one.name }, h('span', {}, sign(state), h('span', { title: one.name }, one.name)), h('small', { class: state === 'critical' ? state : 'dim' }, text))
+    }
     const line = lines.get(one.name), [from, destination] = one.pair.split(' ')
     return h('li', { key: one.name }, h('span', {}, sign(line?.Instances ? stateOf(line) : 'unknown'), h('a', { href: toService(one.name), title: one.name }, one.name), routed(line)),
       !one.isAllowed ? h('small', {}, h('a', { class: 'refused', href: `${to('intentions')}?${new URLSearchParams({ source: from, destination })}` }, 'may not call'))
@@ -153,9 +160,9 @@ export function traffic(signal, name, changed) {
 
   /** @param {any} overview @returns {any} nothing while there are no neighbours to show */
   return overview => {
-    if (!near?.Upstreams.length && !near?.Downstreams.length) return null
+    if (!near?.Upstreams.length && !near?.Downstreams.length && !near?.RemoteUpstreams) return null
     const lines = linesOf(overview)
-    const callers = side(near.Downstreams, other => `${other} ${name}`), calls = side(near.Upstreams, other => `${name} ${other}`)
+    const callers = side(near.Downstreams, other => `${other} ${name}`), calls = [...side(near.Upstreams, other => `${name} ${other}`), ...(near.RemoteUpstreams ?? []).map(remote)]
     const rows = Math.max(3, Math.min(most, callers.length), Math.min(most, calls.length))
     const list = (title, all, type) => h('div', { class: type }, h('h3', {}, title),
       all.length ? h('ul', {}, all.slice(0, most).map(one => item(one, lines))) : h('p', { class: 'dim' }, 'nobody'),

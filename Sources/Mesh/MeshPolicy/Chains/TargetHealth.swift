@@ -1,6 +1,7 @@
 import CatalogFilters
 import Filter
 import Registry
+import Units
 
 /// Whether a target of a discovery chain can take calls. Calls go to the first healthy target. Without one, they go to the last
 /// known instances of the first unknown target.
@@ -53,5 +54,15 @@ extension InstanceGroup {
     public func select<Element>(_ elements: [Element], row: (Element) -> ServiceHealth) -> [Element] {
         if self.filter.isEmpty || elements.isEmpty { return elements }
         return (try? FilterSchema.health.select(elements, by: FilterExpression(self.filter), row: row)) ?? []
+    }
+}
+
+extension DiscoveryChain.Target {
+    /// All instances of a service, without its resolver. It serves only to ask for their health.
+    public init(allOf service: String, in place: String) {
+        self.init(
+            id: "\(service).default.\(place)", service: service, subset: "", datacenter: place, filter: "",
+            takesOnlyPassing: false, name: "", serverName: "", isExternal: false, meshGatewayMode: "",
+            connectTimeout: .zero, localityMode: "")
     }
 }

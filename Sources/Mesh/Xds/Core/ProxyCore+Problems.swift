@@ -76,7 +76,7 @@ extension ProxyCore {
             all.formUnion(proxy.lookups.problems)
             all.formUnion(self.refusedViews(of: proxy) + self.waits(of: proxy))
             found[id] = all.map {
-                ProxyStream.Problem(service: $0.service, node: $0.node, text: $0.text, code: $0.code)
+                ProxyStream.Problem(service: $0.service, node: $0.node, text: $0.text, code: $0.code, place: $0.place)
             }.sorted {
                 $0.text < $1.text
             }

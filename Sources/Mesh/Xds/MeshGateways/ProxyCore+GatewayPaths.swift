@@ -1,3 +1,4 @@
+import LocalAgent
 import MeshPolicy
 import Units
 
@@ -6,6 +7,7 @@ public struct GatewayPath: Sendable, Hashable {
     public let serverName: String
     /// Sidecars in the modes `local` and `remote` begin at different gateways.
     let isThroughOwn: Bool
+    let service: ServiceIdentity
 
     /// Nil for a target that is called directly.
     init?(to target: MeshCluster.Target) {
@@ -15,6 +17,7 @@ public struct GatewayPath: Sendable, Hashable {
             ? MeshName.serverName(target.service, subset: target.subset)
             : MeshName.serverName(target.service, port: target.port)
         (self.serverName, self.isThroughOwn) = (target.serverName ?? own, target.gatewayMode == .local)
+        self.service = target.service
     }
 }
 
@@ -44,7 +47,11 @@ extension ProxyCore {
         guard self.catalog.paths.contains(path), isCut != self.isCut(path) else { return [] }
         if isCut {
             let reason: String = "\(path.serverName) does not respond. Check the firewalls before the gateways"
-            self.raise(.path(path), Problem(summary: "a target behind mesh gateways comes last", reason: reason))
+            self.raise(
+                .path(path),
+                Problem(
+                    summary: "a target behind mesh gateways comes last", service: path.service.service, reason: reason,
+                    code: .cutGateways, place: path.service.datacenter))
         } else {
             self.clear(.path(path))
         }

@@ -56,6 +56,7 @@ public struct ProxyStream: Sendable, Equatable {
             case unresolvedHost = "unresolved-host"
             case oldIntentions = "old-intentions"
             case awaitsRemote = "awaits-remote"
+            case cutGateways = "cut-gateways"
             case other
         }
 
@@ -65,9 +66,11 @@ public struct ProxyStream: Sendable, Equatable {
         public var node: String
         public var text: String
         public var code: Code
+        /// The datacenter or `Place.of(peer:)` of the service. Nil for this datacenter.
+        public var place: String?
 
-        public init(service: String, node: String = "", text: String, code: Code = .other) {
-            self.code = code
+        public init(service: String, node: String = "", text: String, code: Code = .other, place: String? = nil) {
+            (self.code, self.place) = (code, place)
             self.service = service
             self.node = node
             self.text = text
