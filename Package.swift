@@ -220,8 +220,10 @@ let modules: [Module] = [
         products: [nioCore, logging, deque], testProducts: [nioPosix]),
     Module(
         path: "Cluster/Replication",
-        imports: ["JSON", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates", "ClusterAPI"],
-        products: [logging], testImports: ["Authentication", "MeshPolicy"]),
+        imports: [
+            "JSON", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates", "ClusterAPI", "Authentication",
+        ],
+        products: [logging], testImports: ["MeshPolicy"]),
     Module(
         path: "Cluster/AgentLink",
         imports: [

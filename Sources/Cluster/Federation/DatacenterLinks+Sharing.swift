@@ -14,6 +14,8 @@ public protocol SharingPorts: Sendable {
     func isMigrating(_ state: Registry) -> Bool
     /// The primary of a federated Consul, until all of its datacenters have finished their migrations.
     func primaryOfConsul(_ state: Registry) -> String?
+    /// Why the migration can't copy Consul's records. Only the leader knows.
+    var stallOfMirror: String? { get }
     func isAuthorityInUse(_ state: Registry) -> Bool
     /// Saves a backup of the present state, and returns its path.
     func keepState() async throws(ClusterError) -> String
@@ -32,9 +34,11 @@ final class Sharing: Sendable {
     }
 
     init(_ server: any ServerAPI, access: AccessMode, logger: Logger) {
-        let service = CopyService(server, hasAccessControl: access != .off) { [others = self.others] state in
-            others.ports.withLock { $0 }?.isMigrating(state) ?? true
-        }
+        let others: Others = self.others
+        let service: CopyService = .init(
+            server, hasAccessControl: access != .off,
+            mirrors: { state in others.ports.withLock { $0 }?.isMigrating(state) ?? true },
+            stall: { others.ports.withLock { $0 }?.stallOfMirror })
         self.service = service
         self.revocations = RevocationRecorder(server, logger: logger)
         self.follower = CopyFollower(server, hasAccessControl: access != .off, logger: logger)
@@ -188,7 +192,7 @@ extension DatacenterLinks {
         guard replaces || own.isEmpty else {
             var lines: [String] =
                 ["The records of \(primary) would replace these of \(self.name):"] + own.map { "  " + $0 } + [
-                    "Create those that you need in \(primary), then join with -replace. Keys and the catalog stay. Local tokens stay without these policies and roles."
+                    "Create those that you need in \(primary), then join with -replace. Keys and the catalog stay. A local token keeps a policy or role only if \(primary) has an equal one of the same name."
                 ]
             if let cut = state.callsCutByLink { lines.append("Also, \(cut).") }
             throw .refused(.conflict, lines.joined(separator: "\n"))
@@ -224,18 +228,20 @@ extension DatacenterLinks {
         return try await self.sharing.follower.preview(of: primary.link.name, over: primary)
     }
 
-    public func accept(_ point: CopyPoint, _ store: DocumentStore) async throws(ClusterError) {
+    public func accept(_ point: CopyPoint, revives: Bool, _ store: DocumentStore) async throws(ClusterError) -> Int {
         try self.demandNoMigration()
         let primary: Contact = try await self.wantedPrimary()
         let name: String = primary.link.name
         guard try await self.sharing.follower.isKnown(point, over: primary) else {
             throw .refused(.conflict, "\(name) does not have that state: look at the difference again")
         }
+        let revived: Int = revives ? 0 : try await self.sharing.follower.revokeAgain(at: name, over: primary)
         var store: DocumentStore = store
         store.alongside = try CopyPosition(primary: name, .replacing, point: point).commands()
         try await self.change(store) { membership throws(ClusterError) in try membership.accept(name) }
         self.logger.notice("the records of the primary were accepted", metadata: ["remote": "\(name)"])
         await self.awaitCopy()
+        return revived
     }
 
     public func promote(isForced: Bool, _ store: DocumentStore) async throws(ClusterError) {

@@ -24,6 +24,8 @@ extension Peerings {
         }
     }
 
+    public func untoldDeletions(in registry: Registry) -> Int { registry.owedDeletions.count }
+
     /// Runs until cancelled. Without an owed deletion it only waits.
     func repeatDeletions() async {
         var delay: Nanoseconds = .seconds(1)

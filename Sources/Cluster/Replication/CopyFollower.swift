@@ -131,7 +131,21 @@ public final class CopyFollower: Sendable {
             self.logger.warning(
                 "a global token has replaced a local one with its id or secret", metadata: ["accessor": "\(token)"])
         }
+        if after.phase == .following, before.phase == .replacing { await self.store(plan.relinkedTokens) }
         return true
+    }
+
+    /// A token that somebody has changed or deleted meanwhile stays so.
+    private func store(_ tokens: [Document]) async {
+        for token in tokens {
+            do throws(ClusterError) {
+                _ = try await DocumentStore(self.server).put(token, ifModifiedAt: token.modifyIndex)
+            } catch {
+                self.logger.warning(
+                    "a local token has lost a policy or role: link it to the primary's of the same name",
+                    metadata: ["accessor": "\(token.name)", "reason": "\(error)"])
+            }
+        }
     }
 
     /// The primary's present point, if its records are those of this state. No consent is needed then.
@@ -199,6 +213,19 @@ public final class CopyFollower: Sendable {
         try await self.ask(self.request(.point, base: point), over: link, timeout: .seconds(10)).knowsBase
     }
 
+    /// Has the primary delete the tokens that were revoked here.
+    /// - Returns: the number of those that stay, because the primary mirrors Consul or has an older version.
+    public func revokeAgain(at primary: String, over link: any PrimaryLink) async throws(ClusterError) -> Int {
+        var left: ArraySlice<String> = ArraySlice(try await self.preview(of: primary, over: link).revoked ?? [])
+        var request: CopyRequest = self.request(.point, base: nil)
+        while !left.isEmpty {
+            request.revoked = Array(left.prefix(100))
+            guard try await self.ask(request, over: link, timeout: .seconds(60)).isOriginal == true else { break }
+            left = left.dropFirst(100)
+        }
+        return left.count
+    }
+
     // MARK: - Each server
 
     /// Callers share one request, but never one that was sent before they came. Nil as for `check`, or if too many wait.
@@ -242,7 +269,11 @@ public final class CopyFollower: Sendable {
         guard page.knowsBase else { return false }
         await self.wait(end.since(self.surroundings.now())) { isReached($0) || $0?.phase ?? .held == .held }
         guard isReached(self.position) else { return self.position?.phase == .following ? nil : false }
-        self.state.withLock { ($0.confirmed, $0.failure) = (max(asked, $0.confirmed ?? asked), "") }
+        if let stall = page.stall {
+            self.note(.refused(.unavailable, "the migration in \(before.primary) \(stall)"))
+        } else {
+            self.state.withLock { ($0.confirmed, $0.failure) = (max(asked, $0.confirmed ?? asked), "") }
+        }
         return true
     }
 

@@ -20,6 +20,8 @@ public struct CopyRequest: Codable, Sendable {
     public var hasAccessControl: Bool
     /// As in the last page.
     public var next: CopyPage.Rest?
+    /// The accessors of global tokens that the secondary has seen end. A primary whose page `isOriginal` has deleted them.
+    public var revoked: [String]?
 
     public init(_ purpose: Purpose, base: CopyPoint?, hasAccessControl: Bool) {
         (self.purpose, self.base, self.hasAccessControl) = (purpose, base, hasAccessControl)
@@ -41,6 +43,8 @@ public struct CopyPage: Codable, Sendable {
     public var level: UInt32 = Registry.linksLevel
     /// True if the primary changes its past in one step. A mirror of Consul takes several, so equal records prove nothing there.
     public var isOriginal: Bool?
+    /// Why a mirror of Consul gets no changes now.
+    public var stall: String?
     public var records: [SharedRecord] = []
     public var next: Rest?
 }

@@ -7,13 +7,13 @@ import Units
 
 /// Turns the pages of one transfer into the log entries of a secondary. The last entry changes all at once. It does no I/O.
 public struct CopyPlan: Sendable {
-    private let state: Registry
+    let state: Registry
     private let secrets: TokenSecrets
     private var named: Set<SharedRecord.Key> = []
     private var bytes: Int = 0
-    private var added: [Document] = []
-    private var changed: [Document] = []
-    private var removed: [Document] = []
+    private(set) var added: [Document] = []
+    private(set) var changed: [Document] = []
+    private(set) var removed: [Document] = []
     /// The local tokens that give way to a global one with the same id or secret.
     private(set) var displaced: [String] = []
     /// The first page, without its records.

@@ -1,3 +1,4 @@
+import AccessPolicy
 import ClusterAPI
 import Registry
 import Synchronization
@@ -14,16 +15,20 @@ public final class CopyService: Sendable {
     private let hasAccessControl: Bool
     private let surroundings: ClusterSurroundings
     private let mirrors: @Sendable (Registry) -> Bool
+    private let stall: @Sendable () -> String?
     private let sources: Mutex<[Reader: (source: CopySource, used: Instant)]> = Mutex([:])
 
     static let longestWait: Nanoseconds = .seconds(20)
 
-    /// - Parameter mirrors: true while the shared records of that state come from Consul.
+    /// - Parameters:
+    ///   - mirrors: true while the shared records of that state come from Consul.
+    ///   - stall: says why they don't arrive from there.
     public init(
         _ server: any ServerAPI, hasAccessControl: Bool, surroundings: ClusterSurroundings = .process,
-        mirrors: @escaping @Sendable (Registry) -> Bool = { _ in false }
+        mirrors: @escaping @Sendable (Registry) -> Bool = { _ in false },
+        stall: @escaping @Sendable () -> String? = { nil }
     ) {
-        (self.surroundings, self.mirrors) = (surroundings, mirrors)
+        (self.surroundings, self.mirrors, self.stall) = (surroundings, mirrors, stall)
         (self.server, self.hasAccessControl) = (server, hasAccessControl)
     }
 
@@ -35,11 +40,20 @@ public final class CopyService: Sendable {
         }
         let reader = Reader(datacenter: datacenter, isPreview: request.purpose == .preview)
         var (page, watch, index): (CopyPage, [WatchKey], LogIndex) = try await self.page(for: request, of: reader)
+        if page.isOriginal == true, page.knowsBase { try await self.delete(request.revoked ?? [], for: datacenter) }
         if request.purpose == .changes, page.point == request.base {
             try await self.server.waitForChange(of: watch, after: index, timeout: Self.longestWait)
             (page, watch, index) = try await self.page(for: request, of: reader)
         }
         return try CopyJSON.bytes(page)
+    }
+
+    private func delete(_ accessors: [String], for datacenter: String) async throws(ClusterError) {
+        let store: DocumentStore = .init(self.server, by: DatacenterStatus.nodeName(of: datacenter))
+        for accessor in accessors where accessor != ReservedID.anonymous {
+            guard try await store.read(AccessToken.kind, accessor)?.isShared == true else { continue }
+            _ = try await store.delete(AccessToken.kind, accessor)
+        }
     }
 
     private func page(
@@ -56,7 +70,7 @@ public final class CopyService: Sendable {
         var source: CopySource = self.sources.withLock { $0[reader]?.source } ?? CopySource()
         var page: CopyPage = try source.page(
             for: request, in: state, self.server.tokenSecrets, id: self.surroundings.random(.max - 1))
-        page.isOriginal = !self.mirrors(state)
+        (page.isOriginal, page.stall) = (!self.mirrors(state), self.stall())
         if request.purpose != .point { self.sources.withLock { $0[reader] = (source, self.surroundings.now()) } }
         return (page, state.lineage.watch, state.appliedIndex)
     }

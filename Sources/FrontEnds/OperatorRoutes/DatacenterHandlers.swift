@@ -93,9 +93,15 @@ enum DatacenterHandlers {
         guard let point = CopyPoint(request.query["point"]) else {
             throw APIError(400, "point: give the Point of the preview")
         }
-        return try await self.change(api, request) { links, store throws(ClusterError) in
-            try await links.accept(point, store)
+        let revives: Bool = try request.flag("revive-tokens") ?? false
+        var revived: Int = 0
+        let response: APIResponse = try await self.change(api, request) { links, store throws(ClusterError) in
+            revived = try await links.accept(point, revives: revives, store)
         }
+        if revived == 0 { return response }
+        return response.warning(
+            "the revoked tokens of the preview work again: delete them. The primary has an older version, or mirrors Consul"
+        )
     }
 
     private static func promote(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

@@ -1,4 +1,5 @@
 import AccessPolicy
+import MeshPolicy
 import Registry
 
 /// Detects a restore at Consul. Its index goes on rising, but the restored records keep their old indexes.
@@ -10,7 +11,7 @@ public enum ConsulRollback {
         return index < last.consulIndex || self.isFound(in: consul, copy: copy, index: last.consulIndex, now: now)
     }
 
-    /// True if a global token, a policy or a role differs from the last copy, although Consul has not written it since.
+    /// True if a global token, a policy, a role or an intention differs from the last copy, although Consul has not written it since.
     /// - Parameters:
     ///   - index: Consul's index at the last complete copy.
     ///   - now: nanoseconds since 1970. Serai removes expired tokens by itself.
@@ -26,6 +27,18 @@ public enum ConsulRollback {
                 if known.grants != token.grants || known.roles != token.roles { return true }
             }
         }
-        return false
+        return consul.documents(ConfigEntry.Kind.serviceIntentions.rawValue).value.contains { document in
+            guard document.modifyIndex <= index else { return false }
+            let stored: Document? = copy.document(document.kind, namedExactly: document.name).value
+            return stored?.body != document.body && self.hasOtherIntention(document, than: stored)
+        }
+    }
+
+    /// An entry that is made from Consul's older intentions keeps its index when one of them is deleted. So only additions count.
+    private static func hasOtherIntention(_ document: Document, than stored: Document?) -> Bool {
+        let known: [Intention] = stored.flatMap { ConfigEntry($0) }?.intentions ?? []
+        return (ConfigEntry(document)?.intentions ?? []).contains { intention in
+            !known.contains { $0.source == intention.source && $0.rule == intention.rule }
+        }
     }
 }

@@ -49,6 +49,7 @@ final class Mirror: Sendable {
     let passedWrites: @Sendable (_ timeout: Nanoseconds) async -> PassedWrites
     private let sealer: Sealer
 
+    static let copying: String = "copy Consul's records"
     /// Nobody reads the mirror's keys while Consul answers, so they may be this old.
     private static let longestPause: Nanoseconds = .seconds(30)
 
@@ -148,14 +149,14 @@ final class Mirror: Sendable {
             guard record.finish != nil || isUrgent || began >= (isWanted ? earliest : latest) else { continue }
             do {
                 if record.finish != nil { try await self.finish() } else { try await self.copy() }
-                self.note("copy Consul's records", nil)
+                self.note(Self.copying, nil)
                 // A backup is work for Consul's leader. It gets four times as long to rest. One slow copy is only a stall.
                 let now: UInt64 = record.finish == nil ? SystemClock.now().since(began).rawValue : 0
                 let spent: UInt64 = min(now, exchange(&lastSpent, with: now))
                 earliest = SystemClock.now() + max(Nanoseconds(4 * spent), .milliseconds(100))
                 latest = SystemClock.now() + max(Nanoseconds(20 * spent), Self.longestPause)
             } catch {
-                self.note("copy Consul's records", error is Outdated ? nil : error)
+                self.note(Self.copying, error is Outdated ? nil : error)
                 _ = await pause(error is Outdated ? .milliseconds(50) : .seconds(2))
                 (earliest, latest) = (.start, .start)
             }

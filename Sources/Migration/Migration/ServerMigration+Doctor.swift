@@ -4,6 +4,14 @@ import Registry
 import Synchronization
 
 extension ServerMigration {
+    /// Why the leader can't copy Consul's records. It begins with "can't".
+    public var stall: String? {
+        guard self.cluster.currentView?.reading(Self.isUnderWay(in:)) == true else { return nil }
+        let (isReachable, mirror): (Bool, Mirror?) = self.state.withLock { ($0.isReachable, $0.mirror) }
+        guard isReachable else { return "can't reach Consul" }
+        return mirror?.state.withLock { $0.troubles[Mirror.copying] }.map { "can't \(Mirror.copying): \($0)" }
+    }
+
     /// This server's part of `serai doctor`. Only the leader knows the troubles of the copy.
     public var remarks: Remarks {
         if self.cluster.currentView?.reading({ MigrationRecord.isUnreadable(in: $0) }) == true {

@@ -64,7 +64,7 @@ struct NodeAssembly: Sendable {
             succession,
             LocalPart(node, agent: local, store: store),
             server.map { PeerPort(node, $0, callers: callers, audit: audit, http: http, names: names.forAgents) },
-            server.map { DatacenterPart($0, node, mesh: certificates) },
+            server.map { DatacenterPart($0, node, mesh: certificates, migration: succession.migration) },
             server.map { PeeringPart($0.peerings) },
             certificates,
             listeners,

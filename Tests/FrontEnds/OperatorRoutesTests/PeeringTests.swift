@@ -23,6 +23,8 @@ private final class RecordedPeerings: PeeringAPI {
         return [east, PeeringStatus(id: "3", name: "west", state: .pending)]
     }
 
+    func untoldDeletions(in registry: Registry) -> Int { 0 }
+
     func makeToken(
         for name: String, meta: [String: String], addresses: [String], _ store: DocumentStore
     ) async throws(ClusterError) -> String {

@@ -280,6 +280,7 @@ def test_a_deletion_reaches_the_acceptor_when_the_link_returns(strangers):
         line.lead_to([])
         west.agent().delete("/v1/peering/east")
         eventually(lambda: west.any_server().logged("a deleted peer was not told"))
+        assert "A deleted peer has not responded" in west.agent().serai("doctor", check=False).stdout
         west.any_server().kill()
         west.start()
         line.lead_to(east.servers)

@@ -1,8 +1,10 @@
-# takes: 75 s
+# takes: 110 s
 """Repairs in linked datacenters: a forced key rotation, an undone join, lost disks, a recovery and a former primary."""
 
+import urllib.parse
+
 import pytest
-from datacenters import LINK_WARNINGS, Datacenter, Line, intention, running
+from datacenters import LINK_WARNINGS, OPERATOR, Datacenter, Line, intention, running
 from harness import SERAI, eventually, run, stays
 
 ALLOW = {"Action": "allow"}
@@ -159,17 +161,60 @@ def test_a_copy_that_differs_is_held_and_shared_writes_say_so(pair):
     ]:
         assert "does not reach dc2" in survivor.serai(*words, stdin=stdin).stderr, words
     untold = survivor.serai("connect", "ca", "distrust", "-rotate", "-wait=0s", check=False)
-    assert untold.returncode == 2 and "does not reach dc2" in untold.stderr, untold
+    assert untold.returncode == 2 and "still trust an old root: dc2" in untold.stderr, untold
+    again = survivor.serai("connect", "ca", "distrust", "-wait=0s", check=False)
+    assert again.returncode == 2 and "still trust an old root: dc2" in again.stderr, again
     assert "dc2" not in survivor.serai("acl", "token", "delete", "-id", local.accessor).stderr
     stays(secondary.records, before.__eq__, seconds=1)
     # The primary's new generation must not stop the servers here.
     assert secondary.agent().put("/v1/kv/local", "1") is True
     accept(secondary, primary)
     assert "web>db" in secondary.records() and not secondary.knows(revoked)
+    survivor.serai("connect", "ca", "distrust")
 
 
-@pytest.mark.parametrize("flags", [[], ["-revive-tokens"]], ids=["default", "revived"])
-def test_a_token_that_a_restore_brings_back_stays_revoked(pair, folder, flags):
+def test_a_distrust_right_after_a_cut_names_the_datacenter(pair):
+    primary, secondary = pair
+    eventually(lambda: roots(secondary) == roots(primary))
+    secondary.any_server().kill()
+    done = primary.agent().serai("connect", "ca", "distrust", "-rotate", "-wait=0s", check=False)
+    assert done.returncode == 2 and "still trust an old root: dc2" in done.stderr, done
+
+
+def test_a_local_token_keeps_the_policies_and_roles_that_the_primary_has_too(strangers):
+    primary, secondary = strangers
+    for one in strangers:
+        put = one.agent().put
+        for name in ("direct", "of-role"):
+            put("/v1/acl/policy", {"Name": name, "Rules": f'key "{name}" {{ policy = "write" }}'})
+        put("/v1/acl/policy", {"Name": "differs", "Rules": f'key "{one.name}" {{ policy = "write" }}'})
+        put("/v1/acl/role", {"Name": "equal", "Policies": [{"Name": "of-role"}]})
+        put("/v1/acl/role", {"Name": "differs", "Policies": [{"Name": "differs"}]})
+    links = {"Policies": [{"Name": "direct"}, {"Name": "differs"}], "Roles": [{"Name": "equal"}, {"Name": "differs"}]}
+    made = secondary.agent().put("/v1/acl/token", {"Local": True, **links})
+    token = secondary.keep(made["SecretID"])
+    secondary.join(primary)
+    secondary.expect("Permission denied")
+
+    def allowed():
+        keys = ("direct", "of-role", "dc1", "dc2")
+        return {key for key in keys if secondary.agent().ask(f"/v1/kv/{key}", "PUT", "x", token=token).ok}
+
+    eventually(allowed, {"direct", "of-role"}.__eq__)
+
+
+def test_a_refusal_of_the_primary_names_it(pair):
+    primary, secondary = pair
+    primary.expect("Permission denied")
+    policy = {"Name": "dc2-only", "Rules": 'operator = "write"', "Datacenters": ["dc2"]}
+    secondary.agent().put("/v1/acl/policy", policy)
+    token = secondary.keep(secondary.agent().put("/v1/acl/token", {"Policies": [{"Name": "dc2-only"}]})["SecretID"])
+    refused = secondary.agent().ask("/v1/config", "PUT", {"Kind": "mesh"}, token=token)
+    assert refused.status == 403 and "Permission denied" in refused.text and "primary datacenter dc1" in refused.text
+
+
+@pytest.mark.parametrize("way", ["command", "route", "revived"])
+def test_a_token_that_a_restore_brings_back_stays_revoked(pair, folder, way):
     primary, secondary = pair
     server, revoked, kept = primary.any_server(), secondary.token(), secondary.token()
     server.serai("snapshot", "save", folder / "backup")
@@ -178,8 +223,14 @@ def test_a_token_that_a_restore_brings_back_stays_revoked(pair, folder, flags):
     server.serai("snapshot", "restore", folder / "backup")
     secondary.copy_is("held")
     assert primary.knows(revoked)
-    assert f"revoked: token {revoked.accessor}" in secondary.agent().serai("datacenter", "accept", *flags).stdout
-    assert [one.knows(revoked) for one in pair] == [bool(flags)] * 2
+    node, local = secondary.agent(), secondary.token(Local=True, Policies=[{"Name": "global-management"}])
+    if way == "route":
+        point = node.put(f"{OPERATOR}/accept", token=local)["Point"]
+        node.put(f"{OPERATOR}/accept?point={urllib.parse.quote(point)}", token=local)
+    else:
+        flags = ["-revive-tokens"] * (way == "revived")
+        assert f"revoked: token {revoked.accessor}" in node.serai("datacenter", "accept", *flags, token=local).stdout
+    assert [one.knows(revoked) for one in pair] == [way == "revived"] * 2
     assert all(one.knows(kept) for one in pair)
 
 

@@ -201,7 +201,31 @@ def test_a_restore_at_consul_brings_no_revoked_token_to_a_finished_secondary(wor
     world.far.copy_is("held")
     eventually(lambda: world.home.knows(token))
     assert not world.far.knows(token)
+    assert "work again: delete them" in world.there.serai("datacenter", "accept").stderr
+    world.far.copy_is("current")
+
+
+def test_a_restore_at_consul_brings_no_deleted_intention_to_a_finished_secondary(world):
+    old, allow = world.first.servers[0], {"SourceName": "guest", "DestinationName": "api", "Action": "allow"}
+    made = old.post("/v1/connect/intentions", allow)
+    eventually(lambda: "guest>api" in world.far.records())
+    backup = old.ask("/v1/snapshot").body
+    old.delete(f"/v1/connect/intentions/{made['ID']}")
+    eventually(lambda: "guest>api" not in world.far.records())
+    assert old.ask("/v1/snapshot", "PUT", backup, timeout=30).ok
+    world.far.copy_is("held")
+    assert "guest>api" not in world.far.records()
     world.there.serai("datacenter", "accept")
+    world.far.copy_is("current")
+
+
+def test_a_finished_secondary_is_behind_while_the_primary_lacks_its_consul(world):
+    old = world.first.servers[0]
+    world.home.expect("Consul")
+    world.first.kill(old)
+    assert "the migration in dc1 can't" in world.far.copy_is("behind")["Reason"]
+    old.start(wait=False)
+    old.wait_for_leader()
     world.far.copy_is("current")
 
 

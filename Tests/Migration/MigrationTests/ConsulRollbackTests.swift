@@ -30,6 +30,18 @@ struct ConsulRollbackTests {
         #expect(!self.isFound(policy, over: policy))
     }
 
+    @Test func anIntentionThatReturnsIsARollbackButADeletedOneIsNot() {
+        func entry(at index: UInt64, _ sources: String...) -> Document {
+            let rows = sources.map { #"{"Name":"\#($0)","Action":"allow"}"# }.joined(separator: ",")
+            let body = #"{"Kind":"service-intentions","Name":"db","Sources":[\#(rows)]}"#
+            return Document(kind: "service-intentions", name: "db", body: Array(body.utf8), modifyIndex: index)
+        }
+        #expect(self.isFound(entry(at: 5, "web"), over: nil))
+        #expect(self.isFound(entry(at: 5, "web", "guest"), over: entry(at: 900, "web")))
+        #expect(!self.isFound(entry(at: 5, "web"), over: entry(at: 900, "web", "guest")))
+        #expect(!self.isFound(entry(at: 11, "web", "guest"), over: entry(at: 900, "web")))
+    }
+
     @Test func aLowerIndexOrAnUnreadableStampIsSuspect() {
         func isSuspected(_ stamp: String?, at index: UInt64) -> Bool {
             var copy = Registry()

@@ -42,7 +42,9 @@ public protocol DatacenterAPI: FarCatalogs, PrimaryLink {
     /// Shows what `accept` would change.
     func preview() async throws(ClusterError) -> CopyPreview
     /// Lets a held copy go on, or follows a datacenter that was promoted.
-    func accept(_ point: CopyPoint, _ store: DocumentStore) async throws(ClusterError)
+    /// - Parameter revives: false to have the primary delete the tokens that were revoked here.
+    /// - Returns: the number of such tokens that the primary could not delete.
+    func accept(_ point: CopyPoint, revives: Bool, _ store: DocumentStore) async throws(ClusterError) -> Int
     /// - Parameter isForced: true to promote although the copy may lack the primary's last changes.
     func promote(isForced: Bool, _ store: DocumentStore) async throws(ClusterError)
 

@@ -74,7 +74,7 @@ public struct DatacenterInvitation: Sendable, Codable {
     public var token: String
     /// As in RFC 3339.
     public var expires: String
-    /// What the link would cut. Nil for nothing.
+    /// Says which calls the link would cut. Nil if it cuts none.
     public var warning: String?
 
     public init(name: String, token: String, expires: String) {

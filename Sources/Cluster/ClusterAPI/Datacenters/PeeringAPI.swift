@@ -45,6 +45,8 @@ public struct PeeringStatus: Sendable, Equatable {
 public protocol PeeringAPI: FarCatalogs {
     /// In order of the names. It asks nobody.
     func statuses(in registry: Registry) -> [PeeringStatus]
+    /// The number of deleted peerings whose peers have not heard of that.
+    func untoldDeletions(in registry: Registry) -> Int
     /// The peers that the replacement of the cluster's key waits for.
     var keyWaits: [KeyStatus.Wait] { get }
 

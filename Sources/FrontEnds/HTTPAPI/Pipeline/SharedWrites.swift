@@ -1,4 +1,5 @@
 import ClusterAPI
+import NIOCore
 import Registry
 import Units
 
@@ -56,6 +57,11 @@ extension HTTPAPI {
         if response.status == 403, try self.isLocalToken(self.usedToken(of: request), in: state) {
             throw APIError(
                 403, "Permission denied: a local token does not count in the primary datacenter \(place.primary)")
+        }
+        if response.status == 403 {
+            var refusal: APIResponse = response
+            refusal.body.writeString(" (the primary datacenter \(place.primary) decides this request)")
+            return refusal
         }
         guard response.status == 200, !request.method.isRead, await links.catchUp() != true else { return response }
         return response.warning("the primary has the change, but this datacenter has not copied it yet")

@@ -41,7 +41,7 @@ struct AgentDoctor: Sendable {
                 { _ in server.identityRemarks },
                 { _ in server.copyRemarks },
                 { _ in server.datacenters?.statuses.remarks ?? Remarks() },
-                { _ in server.currentView.flatMap { server.peerings?.statuses(in: $0.registry) }?.remarks ?? Remarks()
+                { _ in server.currentView.flatMap { server.peerings?.remarks(in: $0.registry) } ?? Remarks()
                 },
                 { _ in migration?.remarks ?? Remarks() },
                 { _ in backups?.status.remarks ?? Remarks() },

@@ -14,11 +14,12 @@ extension Server: FederationPorts {}
 struct DatacenterPart: NodePart, SharingPorts {
     private let links: DatacenterLinks
     private let authority: MeshAuthorityService?
+    private let migration: ServerMigration?
     private var formerStates: FormerStates
     private let task = BackgroundTask()
 
-    init(_ features: ServerFeatures, _ node: NodeContext, mesh: AgentMesh) {
-        (self.links, self.authority) = (features.links, mesh.authority)
+    init(_ features: ServerFeatures, _ node: NodeContext, mesh: AgentMesh, migration: ServerMigration?) {
+        (self.links, self.authority, self.migration) = (features.links, mesh.authority, migration)
         self.formerStates = FormerStates(features.server, in: node.configuration.dataDirectory)
         self.formerStates.occasion = .replacement
     }
@@ -26,6 +27,8 @@ struct DatacenterPart: NodePart, SharingPorts {
     func isMigrating(_ state: Registry) -> Bool { ServerMigration.isUnderWay(in: state) }
 
     func primaryOfConsul(_ state: Registry) -> String? { ServerMigration.primaryOfConsul(in: state) }
+
+    var stallOfMirror: String? { self.migration?.stall }
 
     func isAuthorityInUse(_ state: Registry) -> Bool { self.authority?.isInUse(state) ?? false }
 

@@ -12,7 +12,7 @@ struct DatacenterAccept: AsyncParsableCommand {
             shows the tokens, policies, roles and config entries that would come and go, and then lets the copy go on. A former \
             primary becomes a secondary with it. At a terminal, it asks first. It needs operator:write and acl:write.
 
-            Tokens that were revoked here stay so: the command first deletes them at the primary.
+            Tokens that were revoked here stay so: the primary deletes them first.
 
             Exit status: 0 when the copy is complete, 2 if it is still under way, 1 for an error.
             """)
@@ -35,24 +35,11 @@ struct DatacenterAccept: AsyncParsableCommand {
         }
         if self.isDry { return }
         if asks, !Question.isAgreed("Type yes to accept: ") { throw CommandFailure("Nothing was changed.") }
-        if !self.revives { try await self.revokeAgain(preview, client) }
-        try await client.changeLinks(
-            .PUT, "accept?point=" + PercentEncoding.of(preview.point), failing: "Error accepting"
-        )
-        .decoded([DatacenterStatus].self).showCopy(
+        let query: String = "?point=" + PercentEncoding.of(preview.point) + (self.revives ? "&revive-tokens" : "")
+        let reply: AgentReply = try await client.changeLinks(.PUT, "accept" + query, failing: "Error accepting")
+        if let warning = reply.headers["x-serai-warning"] { Output.error("Warning: \(warning.printable)") }
+        try reply.decoded([DatacenterStatus].self).showCopy(
             self.api, after: "Accepted", "This datacenter follows \(preview.primary).")
-    }
-
-    private func revokeAgain(_ preview: CopyPreview, _ client: APIClient) async throws {
-        var primary: APIClient = client
-        primary.datacenter = preview.primary
-        for accessor in preview.revoked ?? [] {
-            let name: String = "the token \(accessor.printable) at \(preview.primary.printable)"
-            Progress.show("Deleting \(name)")
-            _ = try await primary.demand(
-                .DELETE, "/v1/acl/token/" + PercentEncoding.of(accessor),
-                failing: "Nothing was accepted. Delete \(name), or add -revive-tokens. Error deleting it")
-        }
     }
 
     private func show(_ preview: CopyPreview) {
