@@ -90,6 +90,7 @@ let modules: [Module] = [
         imports: ["Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy"],
         testImports: ["Protocol", "HCL"], optimized: false),
     Module(path: "Kubernetes/KubeMapping", imports: ["JSON", "Units"], optimized: false),
+    Module(path: "Cluster/Dialing", imports: ["Units"]),
     // I/O
     Module(path: "System/Files", imports: ["Units"], products: [swiftSystem]),
     Module(path: "System/Processes", imports: ["Units", "Files"], optimized: false),
@@ -235,13 +236,13 @@ let modules: [Module] = [
         imports: [
             "JSON", "Units", "Protocol", "Registry", "Cryptography", "Certificates", "Transport", "ClusterAPI", "Audit",
             "NodeParts", "Threads", "Views", "AgentLink", "Replication", "PreparedQueries", "MeshPolicy",
-            "Files",
+            "Files", "Dialing",
         ], products: [logging, protobuf]),
     Module(
         path: "Cluster/Peering",
         imports: [
             "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "Files", "Cryptography", "Certificates",
-            "Transport", "ClusterAPI", "Audit", "NodeParts", "Federation", "MeshCA",
+            "Transport", "ClusterAPI", "Audit", "NodeParts", "Federation", "MeshCA", "Dialing",
         ], products: [nioCore, nioSSL, logging], testProducts: [nioPosix]),
     Module(
         path: "Cluster/Server",
@@ -516,9 +517,10 @@ let modules: [Module] = [
             "Linearizability", "RaftInvariants", "Leases", "Certificates", "Admission", "RaftRecovery", "Replication",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
+    Module(path: "Testing/DialSimulation", imports: ["Units", "Dialing"], skipsAccessChecks: true),
     Module(
-        path: "Testing/simulate", imports: ["RaftInvariants", "Simulation"], products: [arguments], tested: false,
-        kind: .executable),
+        path: "Testing/simulate", imports: ["RaftInvariants", "Simulation", "DialSimulation"], products: [arguments],
+        tested: false, kind: .executable),
     Module(
         path: "Testing/judge", imports: ["Linearizability"], products: [arguments], tested: false, kind: .executable),
     Module(

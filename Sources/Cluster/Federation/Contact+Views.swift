@@ -1,5 +1,6 @@
 import AgentLink
 import ClusterAPI
+import Dialing
 import FoundationEssentials
 import NodeParts
 import Protocol
@@ -78,7 +79,7 @@ extension Contact: FarCatalog {
                 last = event
             }
             if address != nil, self.followed.size.views > 0 { await self.confirmViews() }
-            try? await Task.sleep(nanoseconds: address == nil ? 200_000_000 : Reachability.interval.rawValue)
+            try? await Task.sleep(nanoseconds: address == nil ? 200_000_000 : DialSettings.interval.rawValue)
         }
     }
 
@@ -95,7 +96,9 @@ extension Contact: FarCatalog {
         hash.kind = ViewTopic.service(named: "").kind
         request.compared = [hash]
         let sent: Instant = SystemClock.now()
-        guard let answer = try? await self.ask(request, timeout: Reachability.timeout).view, answer.knownLeader else {
+        guard let answer = try? await self.ask(request, timeout: DialSettings.datacenter.timeout).view,
+            answer.knownLeader
+        else {
             return
         }
         self.followed.handle(

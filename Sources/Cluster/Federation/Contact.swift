@@ -1,5 +1,6 @@
 import AgentLink
 import ClusterAPI
+import Dialing
 import Logging
 import NodeParts
 import Protocol
@@ -15,14 +16,6 @@ final class Contact: Sendable {
         init(_ link: Link) { self.link = Mutex(link) }
     }
 
-    private struct State {
-        var reach = Reachability(now: SystemClock.now())
-        var probes: [String: Task<Void, Never>] = [:]
-        /// The addresses from which far servers have called, and when.
-        var callers: [String: Instant] = [:]
-        var isClosed: Bool = false
-    }
-
     let pool: PeerPool
     let followed: AgentViews
     let access: AccessMode
@@ -33,7 +26,7 @@ final class Contact: Sendable {
     let requests = RequestTracker(client: .random(in: 1 ... .max))
     private let ports: any FederationPorts
     private let record: Record
-    private let state: Mutex<State> = Mutex(State())
+    private let dialer: Dialer<ProbeResponse>
 
     init(_ link: Link, _ ports: any FederationPorts, access: AccessMode, files: FarViewFiles?, logger: Logger) {
         let record = Record(link)
@@ -42,98 +35,63 @@ final class Contact: Sendable {
         var logger: Logger = logger
         logger[metadataKey: "remote"] = "\(link.name)"
         self.followed = AgentViews(Self.viewSettings, group: self.pool.group, logger: logger)
-        self.access = access
-        if !link.isSuspended { Task.detached { await self.follow(savingIn: files) } }
+        (self.access, self.dialer) = (access, Dialer(.datacenter, pool: self.pool))
+        if link.isSuspended { return }
+        Task.detached { await self.dialer.run { await self.probe($0.address) } }
+        Task.detached { await self.follow(savingIn: files) }
     }
 
     var link: Link { self.record.link.withLock { $0 } }
-    var reach: Reachability { self.state.withLock { $0.reach } }
-    var isClosed: Bool { self.state.withLock { $0.isClosed } }
+    var reach: Reachability<ProbeResponse> { self.dialer.reach }
+    var isClosed: Bool { self.dialer.isClosed }
 
     func update(_ link: Link) {
         self.record.link.withLock { $0 = link }
-        self.adjustProbes()
+        if !link.isSuspended { self.dialer.dial(link.dialed) }
     }
 
     func noteCall(from address: String) {
-        guard self.link.addresses.isEmpty, Link.areAddresses([address]) else { return }
-        self.state.withLock { state in
-            if state.callers[address] != nil || state.callers.count < Link.addressesMax {
-                state.callers[address] = SystemClock.now()
-            }
+        let link: Link = self.link
+        if link.addresses.isEmpty, !link.isSuspended, Link.areAddresses([address]) {
+            self.dialer.noteCall(from: address)
         }
     }
 
     func close() {
-        self.state.withLock { $0.isClosed = true }
-        self.adjustProbes()
+        self.dialer.close()
         self.followed.stop()
         self.pool.shutdown()
     }
 
-    func adjustProbes() {
-        let now: Instant = SystemClock.now()
-        let ended: [Task<Void, Never>] = self.state.withLock { state in
-            let link: Link = self.link
-            state.callers = state.callers.filter { now.since($0.value) < .seconds(30) }
-            // A removed server may still call. Callers count only while the known addresses don't lead to a leader.
-            let needsMore: Bool =
-                state.reach.best?.hasLeader != true || !state.reach.usable.contains(where: link.dialed.contains)
-            let wanted: [String] =
-                state.isClosed || link.isSuspended ? [] : link.dialed + (needsMore ? Array(state.callers.keys) : [])
-            for address in wanted where state.probes[address] == nil {
-                state.probes[address] = Task.detached { await self.keepProbing(address) }
-            }
-            return state.probes.keys.filter { !wanted.contains($0) }.compactMap { address in
-                state.reach.forget(address, now: now)
-                return state.probes.removeValue(forKey: address)
-            }
-        }
-        for task in ended { task.cancel() }
-    }
-
-    private func keepProbing(_ address: String) async {
-        while !Task.isCancelled {
-            let asked: Instant = SystemClock.now()
-            var pause: Nanoseconds = Reachability.interval
-            do throws(ClusterError) {
-                let response: ProbeResponse = try await self.probe(address)
-                self.note(address) { $0.heard(response, from: address, asked: asked, now: SystemClock.now()) }
-            } catch {
-                self.note(address) { $0.failed(address, "\(error)", now: SystemClock.now()) }
-                // The next probe waits for the connection's own backoff.
-                pause = .milliseconds(200)
-            }
-            try? await Task.sleep(nanoseconds: pause.rawValue)
-        }
-        self.pool.close(address)
-    }
-
-    private func note(_ address: String, _ change: (inout Reachability) -> Void) {
-        self.state.withLock { if $0.probes[address] != nil { change(&$0.reach) } }
-    }
-
-    private func probe(_ address: String) async throws(ClusterError) -> ProbeResponse {
-        let link: Link = self.link
-        var probe = Probe(address: self.ports.rpcAddress)
-        if link.isPrimary, self.ports.isLeader { probe.rosterVersion = self.reach.rosterVersion(at: address) }
-        let answer: PeerResponse
-        do throws(TransportError) {
-            answer = try await self.pool.connection(to: address)
-                .call(PeerRequest(.probe, probe), timeout: .nanoseconds(Reachability.timeout.rawValue))
+    private func probe(_ address: String) async -> DialOutcome<ProbeResponse> {
+        let (link, last): (Link, ProbeResponse?) = (self.link, self.reach.answer(of: address))
+        var probe: Probe = .init(address: self.ports.rpcAddress)
+        if link.isPrimary, self.ports.isLeader { probe.rosterVersion = last?.roster == nil ? 0 : last?.rosterVersion }
+        var response: ProbeResponse
+        do {
+            response = try await self.pool.connection(to: address)
+                .call(PeerRequest(.probe, probe), timeout: .nanoseconds(DialSettings.datacenter.timeout.rawValue))
+                .linkMessage()
+        } catch let error as TransportError {
+            return .failed(DialFailure(error.dialKind, String(error.text(at: address).prefix(500))))
         } catch {
-            if case .refused(_, _, .removed) = error { self.note(address) { $0.wasRefusedAsUnknown = true } }
-            if case .timedOut(sent: true) = error {
-                // This ends the requests that wait there. They must not choose the address again.
-                self.note(address) { $0.failed(address, error.text(at: address), now: SystemClock.now()) }
-                self.pool.close(address)
-            }
-            throw .notAccepted(error.text(at: address))
+            return .failed(DialFailure(.declined, String("\(error)".prefix(500))))
         }
-        let response: ProbeResponse = try answer.linkMessage()
         guard response.own.isWellFormed, response.own.name == link.name else {
-            throw .notAccepted("\(address) is not configured with datacenter = \"\(link.name)\"")
+            return .failed(DialFailure(.refused, "\(address) is not configured with datacenter = \"\(link.name)\""))
         }
-        return response
+        if response.roster == nil, response.rosterVersion == last?.rosterVersion { response.roster = last?.roster }
+        return .answered(response, !response.hasLeader ? .leaderless : response.isLeader ? .leader : .follower)
+    }
+}
+
+extension Reachability {
+    func state(at now: Instant) -> DatacenterStatus.State {
+        switch self.health(at: now) {
+        case .connecting: .connecting
+        case .active: .active
+        case .leaderless: .leaderless
+        case .failing: .failing
+        }
     }
 }

@@ -1,4 +1,5 @@
 import ClusterAPI
+import Dialing
 import FoundationEssentials
 import Logging
 import MeshPolicy

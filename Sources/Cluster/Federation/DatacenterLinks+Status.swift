@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import Dialing
 import Units
 
 extension DatacenterLinks: DatacenterAPI {

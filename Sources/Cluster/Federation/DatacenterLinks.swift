@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import Dialing
 import Logging
 import Protocol
 import Registry
@@ -109,7 +110,6 @@ public final class DatacenterLinks: Sendable {
                     ? nil : (registry.changes(ofDocuments: Registry.linksKind).watch, registry.appliedIndex)
             }
             let contacts: [Contact] = self.contacts
-            for contact in contacts { contact.adjustProbes() }
             if let known, known.version != .max, self.ports.currentView?.reading({ $0.hasLinksDocument }) == true {
                 await self.files?.removeAll(besides: known.membership.links)
             }

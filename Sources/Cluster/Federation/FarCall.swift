@@ -1,4 +1,5 @@
 import ClusterAPI
+import Dialing
 import NodeParts
 import Protocol
 import Synchronization

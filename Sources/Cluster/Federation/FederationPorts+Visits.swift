@@ -36,7 +36,8 @@ extension FederationPorts {
 
 extension Link {
     /// Tries all addresses at once. Returns the first that succeeds, and the failures before it.
-    public static func first(of addresses: [String], _ attempt: @escaping @Sendable (String) async throws -> Void) async
+    fileprivate static func first(of addresses: [String], _ attempt: @escaping @Sendable (String) async throws -> Void)
+        async
         -> (String?, [String])
     {
         var failures: [String] = []

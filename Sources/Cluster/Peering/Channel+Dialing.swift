@@ -1,4 +1,5 @@
 import ClusterAPI
+import Dialing
 import Federation
 import FoundationEssentials
 import Logging
@@ -10,58 +11,38 @@ import Units
 
 // The side that has used the token. Each of its servers pulls from one server of the peer, and its leader also pushes.
 extension Channel {
-    /// Runs until cancelled.
-    func dial() async {
-        var dialed: Set<String> = []
-        while !Task.isCancelled {
-            let addresses: Set<String> = Set(self.record.link?.addresses ?? [])
-            for address in exchange(&dialed, with: addresses).subtracting(addresses) { self.pool.close(address) }
-            let began: Instant = SystemClock.now()
-            if let address = await self.choose(among: addresses) {
-                for other in addresses where other != address { self.pool.close(other) }
-                await self.converse(with: address)
-                // A load balancer may lead to another server next time.
-                self.pool.close(address)
+    private static let timeout: Duration = .nanoseconds(DialSettings.peer.timeout.rawValue)
+
+    func perform(_ job: DialJob) async -> DialOutcome<Void> {
+        do {
+            switch job.kind {
+            case .probe:
+                // Only a server with a quorum responds.
+                return .answered(try await self.greet(job.address), .follower)
+            case .converse: try await self.converse(with: job.address)
+            case .inquire: return .inquired(isDeleted: await self.isDeleted(at: job.address))
+            case .end: await self.end()
             }
-            await Self.pause((began + .milliseconds(500)).since(SystemClock.now()))
+            return .done
+        } catch {
+            let failure: DialFailure = error as? DialFailure ?? DialFailure(.declined, "\(error)")
+            if job.kind == .converse, !Task.isCancelled { self.with { $0.failure = failure.text } }
+            return .failed(failure)
         }
     }
 
-    /// The first address at which a server with a quorum responds.
-    private func choose(among addresses: Set<String>) async -> String? {
-        let (found, failures): (String?, [String]) = await Link.first(of: Array(addresses)) { try await self.greet($0) }
-        // A server that has refused says more than one that is down.
-        if found == nil { self.with { $0.failure = failures.max { $0.utf8.count < $1.utf8.count } ?? "" } }
-        return found
-    }
-
-    /// Returns at the first failure. Greetings have their own connection, so they tell a silent server from a slow line.
-    private func converse(with address: String) async {
-        do {
-            try await withThrowingTaskGroup(of: Void.self) { group in
-                group.addTask {
-                    while true {
-                        try await Task.sleep(for: .seconds(1))
-                        try await self.greet(address)
-                    }
-                }
-                group.addTask {
-                    while !Task.isCancelled {
-                        try await self.pull(from: address)
-                        await self.waitForTurn()
-                    }
-                }
-                group.addTask { await self.push(to: address) }
-                defer { group.cancelAll() }
-                try await group.next()
-            }
-        } catch {
-            self.with { $0.failure = "\(error)" }
+    /// Runs until a pull fails.
+    private func converse(with address: String) async throws {
+        // A new conversation must not escape the budget that the last one has used.
+        await Self.pause(self.with { $0.bytesPaid }.since(SystemClock.now()))
+        async let _: Void = self.push(to: address)
+        while !Task.isCancelled {
+            try await self.pull(from: address)
             await self.waitForTurn()
         }
     }
 
-    private func pull(from address: String) async throws(ClusterError) {
+    private func pull(from address: String) async throws {
         var (request, offset): (PeerRequest?, Int) = (PeerMethod.pull.request(self.imports.digest), 0)
         while let next = request {
             let response: PeerHTTPResponse = try await self.call(next, at: address)
@@ -72,7 +53,7 @@ extension Channel {
     }
 
     /// - Returns: the digest of the peer's rows.
-    private func send(_ difference: [UInt8], to address: String) async throws(ClusterError) -> String {
+    private func send(_ difference: [UInt8], to address: String) async throws(DialFailure) -> String {
         var digest = Data()
         for offset in stride(from: 0, to: difference.count, by: Parcels.partBytes) {
             let part: ArraySlice<UInt8> = difference[offset...].prefix(Parcels.partBytes)
@@ -86,7 +67,7 @@ extension Channel {
         var digest: String?
         while !Task.isCancelled {
             var failure: String = ""
-            do throws(ClusterError) {
+            do {
                 if self.ports.isLeader {
                     digest = try await self.send(self.exports(since: digest), to: address)
                 } else {
@@ -101,47 +82,46 @@ extension Channel {
         }
     }
 
-    private func greet(_ address: String) async throws(ClusterError) {
+    private func greet(_ address: String) async throws(DialFailure) {
         let record: PeeringRecord = self.record
         let own: PeerFacts? =
             self.ports.isLeader ? self.ports.currentView.map { self.ports.facts(for: record, in: $0.registry) } : nil
         let request: PeerRequest = PeerMethod.hello.request(record.peerID, body: own.map(LinkJSON.bytes) ?? [])
         guard let facts: PeerFacts = LinkJSON.value(try await self.call(request, at: address, isSmall: true).body)
         else {
-            throw .notAccepted("the response of \(address) can't be read")
+            throw DialFailure(.declined, "the response of \(address) can't be read")
         }
         if own != nil { await self.learn(facts) }
     }
 
-    private func call(_ request: PeerRequest, at address: String, isSmall: Bool = false) async throws(ClusterError)
+    private func call(_ request: PeerRequest, at address: String, isSmall: Bool = false) async throws(DialFailure)
         -> PeerHTTPResponse
     {
         let response: PeerResponse
         do throws(TransportError) {
             let connection: PeerConnection =
                 try isSmall ? self.pool.connection(to: address) : self.pool.connection(to: address, for: .clients)
-            response = try await connection.call(request, timeout: .seconds(isSmall ? 4 : 30))
+            response = try await connection.call(request, timeout: isSmall ? Self.timeout : .seconds(30))
         } catch {
-            if case .refused(_, _, .removed) = error {
-                await self.endIfDeleted(at: address)
-                throw .notAccepted(
-                    "\(address) has no open peering for this cluster's key: run serai peering list there, or use a new token"
-                )
-            }
-            if case .timedOut(sent: true) = error { self.pool.close(address) }
-            throw .notAccepted(error.text(at: address).shownOfPeer)
+            throw DialFailure(
+                error.dialKind,
+                error.dialKind == .disowned
+                    ? "\(address) has no open peering for this cluster's key: run serai peering list there, or use a new token"
+                    : error.text(at: address).shownOfPeer)
         }
         if response.error.isEmpty { return response.http }
-        if isSmall { self.pool.close(address) }
-        throw .notAccepted("\(address): \(response.error.shownOfPeer)")
+        throw DialFailure(.declined, "\(address): \(response.error.shownOfPeer)")
     }
 
-    /// The refusal may come from a server that lags behind. Only a linearizable read counts.
-    private func endIfDeleted(at address: String) async {
-        guard self.ports.isLeader, let link = self.record.link else { return }
+    /// The peer responds from a linearizable read. Only the leader asks, because it stores the end.
+    private func isDeleted(at address: String) async -> Bool? {
+        guard self.ports.isLeader, let link = self.record.link else { return nil }
         let exists: Bool? = try? await self.ports.visit(
-            link, at: address, PeerMethod.exists.request(link.id), timeout: .seconds(4))
-        guard exists == false else { return }
+            link, at: address, PeerMethod.exists.request(link.id), timeout: Self.timeout)
+        return exists.map { !$0 }
+    }
+
+    private func end() async {
         let name: String = self.record.name
         // The write closes this channel and cancels its task, so the line comes first.
         let wasLogged: Bool = self.with { exchange(&$0.hasLoggedEnd, with: true) }

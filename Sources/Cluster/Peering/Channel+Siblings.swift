@@ -1,4 +1,5 @@
 import ClusterAPI
+import Dialing
 import Federation
 import FoundationEssentials
 import Protocol
@@ -13,10 +14,6 @@ extension Channel {
         var digest: String
         /// In nanoseconds. Nil without rows.
         var age: UInt64?
-    }
-
-    private var hearsPeer: Bool {
-        self.with { $0.heard }.map { SystemClock.now().since($0) < .milliseconds(1800) } ?? false
     }
 
     /// Runs until cancelled. Each sibling has its own task, so a silent one delays nothing.
@@ -39,29 +36,21 @@ extension Channel {
         while !Task.isCancelled {
             let request = RelayRequest(
                 id: self.record.rowsID, digest: self.imports.digest, age: self.imports.rows?.age.rawValue)
-            // The same sibling stays the source while it responds. Two could take turns with older and newer rows.
-            let mayTake: () -> Bool = {
-                !self.hearsPeer
-                    && self.with {
-                        $0.source.address == sibling || SystemClock.now().since($0.source.at) > .milliseconds(1500)
-                    }
-            }
-            guard mayTake(),
+            guard self.with({ $0.source.wants(sibling, now: SystemClock.now()) }),
                 let response = await self.ports.ask(
                     PeerMethod.relay.request(body: LinkJSON.bytes(request)).http, ofServerAt: sibling,
                     timeout: .seconds(5)),
                 response.status == 200,
                 let age = response.headers.first.flatMap({ UInt64($0.value) }).map({ Nanoseconds($0) })
             else {
-                self.with { if $0.source.address == sibling { $0.source = ("", .start) } }
+                self.with { $0.source.drop(sibling) }
                 await Self.pause(.milliseconds(300))
                 continue
             }
             do throws(ClusterError) {
                 try self.imports.take(Array(response.body), age: age) {
-                    guard mayTake(), self.imports.rows.map({ age < $0.age + .seconds(1) }) ?? true else { return false }
-                    self.with { $0.source = (sibling, SystemClock.now()) }
-                    return true
+                    let ownAge: Nanoseconds? = self.imports.rows?.age
+                    return self.with { $0.source.take(from: sibling, age: age, ownAge: ownAge, now: SystemClock.now()) }
                 }
             } catch {
                 self.log.warn(.sibling, of: self.record.name, "from the server \(sibling), \(error)")
@@ -71,11 +60,12 @@ extension Channel {
         }
     }
 
-    /// Nil unless this server hears from the peer, or has clearly newer rows than the sibling.
+    /// Nil if this server's rows would not help the sibling.
     func answer(_ request: RelayRequest) async -> PeerHTTPResponse? {
-        guard let before = self.imports.rows,
-            self.hearsPeer && before.isFresh || (before.age + Imports.silence).rawValue < request.age ?? .max
-        else { return nil }
+        let (source, age): (RowSource, Nanoseconds?) = (self.with { $0.source }, request.age.map { Nanoseconds($0) })
+        guard let before = self.imports.rows, source.relays(age: before.age, toAge: age, now: SystemClock.now()) else {
+            return nil
+        }
         if before.set.digest == request.digest {
             try? await self.imports.waitForChange(
                 of: .services, after: before.services.registry.appliedIndex, timeout: .milliseconds(500))

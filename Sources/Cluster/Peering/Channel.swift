@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import Dialing
 import Federation
 import NIOCore
 import Registry
@@ -12,10 +13,8 @@ final class Channel: Sendable {
     struct State: Sendable {
         var record: PeeringRecord
         var task: Task<Void, Never>?
-        /// When the peer itself has last sent rows to this server.
-        var heard: Instant?
-        /// The sibling that has last sent rows.
-        var source: (address: String, at: Instant) = ("", .start)
+        var source: RowSource = .init()
+        /// Why the last rows of the peer have not arrived.
         var failure: String = ""
         /// Why the peer has not taken this side's rows.
         var pushFailure: String = ""
@@ -53,6 +52,7 @@ final class Channel: Sendable {
     let ports: any FederationPorts
     let imports: Imports
     let pool: PeerPool
+    let dialer: Dialer<Void>
     let log: PeeringLog
     private let shared: Shared
     private let worker: Worker
@@ -67,10 +67,11 @@ final class Channel: Sendable {
                     ? nil : "it is another cluster, or has another key: \(PeeringRecord.repair)"
             })
         self.imports = Imports(on: self.pool.group.next())
+        self.dialer = Dialer(.peer, pool: self.pool)
         let task: Task<Void, Never> = Task.detached {
             await files.load(record.rowsID, into: self.imports)
             async let relayed: Void = self.followSiblings()
-            if record.dials { await self.dial() }
+            if record.dials { await self.dialer.run(self.perform) }
             await relayed
         }
         self.with { $0.task = task }
@@ -80,7 +81,13 @@ final class Channel: Sendable {
 
     var record: PeeringRecord { self.with { $0.record } }
 
+    func update(_ record: PeeringRecord) {
+        self.with { $0.record = record }
+        if record.dials { self.dialer.dial(record.link?.addresses ?? []) }
+    }
+
     func close(_ reason: ClusterError) {
+        self.dialer.close()
         self.with { $0.task.take() }?.cancel()
         self.imports.close(reason)
         self.pool.shutdown()
@@ -124,7 +131,7 @@ final class Channel: Sendable {
 
     func take(fromPeer part: some Collection<UInt8>, at offset: Int?, isLast: Bool) async throws(ClusterError) {
         self.charge(bytes: part.count)
-        self.with { $0.heard = SystemClock.now() }
+        self.with { $0.source.notePeer(now: SystemClock.now()) }
         do throws(ClusterError) {
             guard let difference = try self.with({ $0.parcels.receive(part, at: offset, isLast: isLast) }).get() else {
                 return

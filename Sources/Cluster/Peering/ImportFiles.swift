@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import Dialing
 import Files
 import Glibc
 import Logging
@@ -39,7 +40,7 @@ actor ImportFiles {
                 let (time, now): (UInt64, UInt64) = (
                     UInt64(String(decoding: head, as: UTF8.self)) ?? 0, SystemClock.wallTime()
                 )
-                let age: Nanoseconds = max(Nanoseconds(now - min(time, now)), Imports.silence)
+                let age: Nanoseconds = max(Nanoseconds(now - min(time, now)), RowSource.silence)
                 try imports.take(Array(bytes.dropFirst(head.count + 1)), age: age) { imports.rows == nil }
             }
         } catch {

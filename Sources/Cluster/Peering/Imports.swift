@@ -1,4 +1,5 @@
 import ClusterAPI
+import Dialing
 import JSON
 import NIOCore
 import NodeParts
@@ -18,11 +19,8 @@ final class Imports: FarCatalog, FollowedViews {
         var changed: Instant
 
         var age: Nanoseconds { self.confirmed.age + SystemClock.now().since(self.confirmed.at) }
-        var isFresh: Bool { self.age < Imports.silence }
+        var isFresh: Bool { self.age < RowSource.silence }
     }
-
-    /// The peer confirms its rows once a second.
-    static let silence: Nanoseconds = .seconds(4)
 
     let began: Instant = SystemClock.now()
     private let watches: WatchHub
@@ -82,7 +80,7 @@ final class Imports: FarCatalog, FollowedViews {
 
     func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
         if let view = self.readyView(of: topic) { return view }
-        let left: Nanoseconds = (self.began + Self.silence).since(SystemClock.now())
+        let left: Nanoseconds = (self.began + RowSource.silence).since(SystemClock.now())
         if left > .zero { try await self.waitForChange(of: topic, after: .zero, timeout: min(left, timeout)) }
         guard let view = self.readyView(of: topic) else { throw self.state.withLock { $0.end } ?? .unreachablePeer }
         return view

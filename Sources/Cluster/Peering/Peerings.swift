@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import Dialing
 import Federation
 import FoundationEssentials
 import Logging
@@ -44,7 +45,7 @@ public final class Peerings: PeeringAPI {
                     stays
                     ? ended.removeValue(forKey: record.name)
                     : Channel(record, self.ports, files: self.files, log: self.log)
-                channels[record.name]?.with { $0.record = record }
+                channels[record.name]?.update(record)
             }
             last = (version, channels)
             return channels
@@ -205,8 +206,11 @@ public final class Peerings: PeeringAPI {
 
 extension Channel {
     fileprivate var state: PeeringStatus.State {
-        if self.imports.rows?.isFresh == true { return .active }
-        return SystemClock.now().since(self.imports.began) < Imports.silence ? .establishing : .failing
+        switch RowSource.health(age: self.imports.rows?.age, sinceStart: SystemClock.now().since(self.imports.began)) {
+        case .active: .active
+        case .connecting: .establishing
+        case .failing, .leaderless: .failing
+        }
     }
 
     /// The log has these already.
@@ -219,7 +223,9 @@ extension Channel {
     fileprivate var problem: String {
         let known: State = self.with { $0 }
         if self.state == .failing {
-            if !known.failure.isEmpty { return known.failure }
+            if let failure = [self.dialer.reach.failure, known.failure].first(where: { !$0.isEmpty }) {
+                return failure
+            }
             return known.record.dials
                 ? "the peer does not respond" : "the peer does not call: serai peering list shows why at its side"
         }

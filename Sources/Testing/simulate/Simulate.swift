@@ -1,4 +1,5 @@
 import ArgumentParser
+import DialSimulation
 import Foundation
 import Glibc
 import RaftInvariants
@@ -61,6 +62,8 @@ struct Simulate: ParsableCommand {
     var ledger: String?
     @Flag(help: "Break a state machine in every 50th seed: each such seed must be reported.")
     var canary = false
+    @Flag(help: "In place of a level: the dialing of links and peerings, in this process.")
+    var dialing: Bool = false
     @Flag(help: .hidden)
     var worker = false
 
@@ -90,10 +93,17 @@ struct Simulate: ParsableCommand {
         }
         if !(1...64).contains(self.jobs) { throw ValidationError("--jobs must be 1 to 64") }
         if self.tail < 0 || self.tail > 100_000 { throw ValidationError("--tail must be 0 to 100000") }
+        let isCampaign: Bool =
+            self.level > 0 || self.shares.contains { $0 > 0 } || self.canary || self.traceHash || self.failFast
+            || self.minutes != nil || self.ledger != nil
+        if self.dialing, isCampaign {
+            throw ValidationError("--dialing takes only --seeds, --from, --seed and --verbose")
+        }
         if self.from.value > UInt64.max - UInt64(self.seeds) { throw ValidationError("--from is too large") }
     }
 
     func execute() -> Int32 {
+        if self.dialing { return self.runDialing() }
         if let seed = self.seed { return self.runOne(seed.value) }
         if self.worker { return self.work() }
         return Campaign(command: self).run()
@@ -129,6 +139,18 @@ struct Simulate: ParsableCommand {
         case .vacuous: return ExitStatus.harness
         case .safety, .liveness, .crash: return ExitStatus.violation
         }
+    }
+
+    private func runDialing() -> Int32 {
+        let first: UInt64 = (self.seed ?? self.from).value
+        let count: UInt64 = self.seed == nil ? UInt64(self.seeds) : 1
+        for seed in (0..<count).lazy.map({ first + $0 }) {
+            guard let finding = DialRun(seed: seed, echo: self.verbose ? { print($0) } : nil).finding else { continue }
+            print("\(finding)\nagain: simulate --dialing --seed \(seed) --verbose")
+            return ExitStatus.violation
+        }
+        print("pass")
+        return ExitStatus.clean
     }
 
     static func replay(seed: UInt64, level: Int, canary: Bool) -> String {
