@@ -37,7 +37,11 @@ extension [GatewayListener] {
         for (place, host) in hosts.enumerated() where !host.routes.contains(where: \.match.takesAll) {
             let wider: [String] = wildcards(including: host.name)
             // Only the most specific listener counts. Another one may demand other tokens, or none.
-            guard let listener = ([host.name] + wider).compactMap({ byListener[$0] }).first else { continue }
+            // One without routes or a token is passed over, as it is for a host that no route names.
+            let nearest: String? = ([host.name] + wider).first {
+                listeners[$0]?.demandsToken == true || byListener[$0]?.isEmpty == false
+            }
+            guard let listener = nearest.flatMap({ byListener[$0] }) else { continue }
             let inherited: [APIGateway.Route] = wider.flatMap { listener[$0] ?? [] }
             room -= inherited.count
             guard room >= 0 else {

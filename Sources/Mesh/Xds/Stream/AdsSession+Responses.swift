@@ -100,11 +100,28 @@ extension AdsSession {
 
     /// True if the client has all clusters that the resource uses, and will still have them when the resource arrives.
     func isReady(_ kind: ResourceType, _ resource: EncodedResource) -> Bool {
+        if kind == .cluster || kind == .endpoint { return !self.awaitsRoutes(toEmpty: resource.name, kind) }
         guard kind == .filter || Self.usingClusters.contains(kind) else { return true }
         if kind == .route, self.routesAwaitingFilters.contains(resource.name) { return false }
         let clusters = self[.cluster].held
         let leaving: Set<String> = self[.cluster].underway?.removed ?? []
         return resource.clusters.allSatisfy { clusters[$0] != nil && !leaving.contains($0) }
+    }
+
+    /// One write can take a cluster's last instance, and lead a route elsewhere. The route must then arrive first. The cluster's
+    /// own changes wait, too, because Envoy would need its endpoints for them.
+    private func awaitsRoutes(toEmpty cluster: String, _ kind: ResourceType) -> Bool {
+        guard let target, let endpoints = target[.endpoint][cluster], endpoints.isEmptyList,
+            self[.endpoint].held[cluster].map({ $0.version != endpoints.version }) == true,
+            !self[kind].due.contains(cluster)
+        else { return false }
+        return self[.route].held.contains { name, held in
+            guard held.resource?.clusters.contains(cluster) == true, let wanted = target[.route][name] else {
+                return false
+            }
+            return wanted.version != held.version && self[.route].refusals[name] == nil
+                && wanted.clusters.allSatisfy { self[.cluster].refusals[$0] == nil }
+        }
     }
 
     /// Types that are requested by name need no removals. The client itself drops what none of its other resources use.

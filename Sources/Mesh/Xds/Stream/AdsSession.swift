@@ -7,6 +7,7 @@
 ///   the cluster. Envoy accepts the cluster only once it has them, so the session does not wait for that in between.
 /// - A listener or route is sent once all its clusters are accepted, and none is being removed. A cluster is removed once
 ///   no listener or route that the client may still have uses it. So no request fails in between.
+/// - A cluster loses its last endpoint only after the changed routes that have used it.
 /// - If only the rules change, all clusters are already there, and nothing has to wait.
 /// - Only one response per type is in flight at a time. Later changes are sent with the next one. So a slow client gets
 ///   the newest state, and no queue grows.
