@@ -214,16 +214,17 @@ public final class CopyFollower: Sendable {
     }
 
     /// Has the primary delete the tokens that were revoked here.
-    /// - Returns: the number of those that stay, because the primary mirrors Consul or has an older version.
+    /// - Returns: the number of those that stay. All do if the primary mirrors Consul, or has an older version.
     public func revokeAgain(at primary: String, over link: any PrimaryLink) async throws(ClusterError) -> Int {
         var left: ArraySlice<String> = ArraySlice(try await self.preview(of: primary, over: link).revoked ?? [])
         var request: CopyRequest = self.request(.point, base: nil)
+        var kept: Int = 0
         while !left.isEmpty {
             request.revoked = Array(left.prefix(100))
-            guard try await self.ask(request, over: link, timeout: .seconds(60)).isOriginal == true else { break }
-            left = left.dropFirst(100)
+            guard let count = try await self.ask(request, over: link, timeout: .seconds(60)).keptTokens else { break }
+            (kept, left) = (kept + min(max(count, 0), 100), left.dropFirst(100))
         }
-        return left.count
+        return kept + left.count
     }
 
     // MARK: - Each server

@@ -20,7 +20,7 @@ public struct CopyRequest: Codable, Sendable {
     public var hasAccessControl: Bool
     /// As in the last page.
     public var next: CopyPage.Rest?
-    /// The accessors of global tokens that the secondary has seen end. A primary whose page `isOriginal` has deleted them.
+    /// The accessors of global tokens that the secondary has seen end. The primary deletes them.
     public var revoked: [String]?
 
     public init(_ purpose: Purpose, base: CopyPoint?, hasAccessControl: Bool) {
@@ -43,6 +43,8 @@ public struct CopyPage: Codable, Sendable {
     public var level: UInt32 = Registry.linksLevel
     /// True if the primary changes its past in one step. A mirror of Consul takes several, so equal records prove nothing there.
     public var isOriginal: Bool?
+    /// How many of the request's `revoked` stay. Nil if the primary has not looked at them.
+    public var keptTokens: Int?
     /// Why a mirror of Consul gets no changes now.
     public var stall: String?
     public var records: [SharedRecord] = []

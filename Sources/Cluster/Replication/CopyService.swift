@@ -40,7 +40,9 @@ public final class CopyService: Sendable {
         }
         let reader = Reader(datacenter: datacenter, isPreview: request.purpose == .preview)
         var (page, watch, index): (CopyPage, [WatchKey], LogIndex) = try await self.page(for: request, of: reader)
-        if page.isOriginal == true, page.knowsBase { try await self.delete(request.revoked ?? [], for: datacenter) }
+        if let revoked = request.revoked, page.isOriginal == true {
+            page.keptTokens = try await self.delete(revoked, for: datacenter)
+        }
         if request.purpose == .changes, page.point == request.base {
             try await self.server.waitForChange(of: watch, after: index, timeout: Self.longestWait)
             (page, watch, index) = try await self.page(for: request, of: reader)
@@ -48,12 +50,23 @@ public final class CopyService: Sendable {
         return try CopyJSON.bytes(page)
     }
 
-    private func delete(_ accessors: [String], for datacenter: String) async throws(ClusterError) {
+    /// A restore may have taken the token that had replaced the first management token. So the last one stays.
+    /// - Returns: the number of tokens that stay.
+    private func delete(_ accessors: [String], for datacenter: String) async throws(ClusterError) -> Int {
         let store: DocumentStore = .init(self.server, by: DatacenterStatus.nodeName(of: datacenter))
+        let state: Registry = try await self.server.view(.default, timeout: .seconds(10)).registry
+        var managers: Set<String> = state.managementTokens
+        var kept: Int = 0
         for accessor in accessors where accessor != ReservedID.anonymous {
-            guard try await store.read(AccessToken.kind, accessor)?.isShared == true else { continue }
+            guard state.document(AccessToken.kind, namedExactly: accessor).value?.isShared == true else { continue }
+            if managers == [accessor] {
+                kept += 1
+                continue
+            }
+            managers.remove(accessor)
             _ = try await store.delete(AccessToken.kind, accessor)
         }
+        return kept
     }
 
     private func page(
@@ -79,5 +92,20 @@ public final class CopyService: Sendable {
     public func forget(unusedFor time: Nanoseconds) {
         let now: Instant = self.surroundings.now()
         self.sources.withLock { $0 = $0.filter { now.since($0.value.used) < time } }
+    }
+}
+
+extension Registry {
+    /// The accessors of the global tokens that have the policy `global-management`, also by a role, and that never expire.
+    fileprivate var managementTokens: Set<String> {
+        let roles: Set<String> = Set(
+            self.documents(AccessRole.kind).value.compactMap(AccessRole.init)
+                .filter { $0.grants.policies.contains(ReservedID.globalManagement) }.map(\.id))
+        return Set(
+            self.documents(AccessToken.kind).value.filter(\.isShared).compactMap(AccessToken.init).filter {
+                $0.expirationTime == nil
+                    && ($0.grants.policies.contains(ReservedID.globalManagement)
+                        || $0.roles.contains(where: roles.contains))
+            }.map(\.id))
     }
 }

@@ -53,7 +53,7 @@ enum ConfigHandlers {
         }
         if let conflict = registry.conflict(writing: entry) { throw APIError(500, conflict) }
         // A change of the mode may be the first of several writes. An export can always come last.
-        let cut: String? = self.callsToPeersCut(by: entry, in: registry, shownTo: request.caller)
+        let cut: String? = await CutCalls.warning(for: entry, in: registry, shownTo: request.caller, api)
         if let cut, entry.kind == .exportedServices { throw APIError(500, "nothing was exported: " + cut) }
         if isDry { return cut.map(APIResponse.bool(request, true).warning) ?? .bool(request, true) }
         let isWritten = try await api.write(request, needs: nil) {
@@ -77,15 +77,6 @@ enum ConfigHandlers {
         warnings += registry.extensionWarnings(writing: entry, readsGateways: request.caller.permits(.read(.mesh)))
             .prefix(4)
         return warnings.isEmpty ? response : response.warning(warnings.joined(separator: "; "))
-    }
-
-    /// The text names services and nodes.
-    private static func callsToPeersCut(by entry: ConfigEntry, in registry: Registry, shownTo caller: Caller) -> String?
-    {
-        guard let text = registry.callsToPeersCut(by: entry) else { return nil }
-        if caller.seesCatalog { return text }
-        return "this change ends calls to peers in the mode local. Each mesh gateway needs that mode, "
-            + "and beside exports also a -peering-address"
     }
 
     /// At most one.

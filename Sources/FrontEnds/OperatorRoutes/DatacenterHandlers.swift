@@ -2,6 +2,7 @@ import AccessPolicy
 import ClusterAPI
 import HTTPAPI
 import JSON
+import MeshPolicy
 import Registry
 import Units
 
@@ -78,9 +79,13 @@ enum DatacenterHandlers {
             try fields.refuseOthers(than: ["Token", "Addresses", "Replace"])
             return (Secret(try fields.string("Token")), try fields.strings("Addresses"), try fields.bool("Replace"))
         }
-        return try await self.change(api, request) { links, store throws(ClusterError) in
+        // Without `Replace`, the refusal has said so beforehand.
+        let cut: String? =
+            api.cluster.otherDatacenters.isEmpty ? try await api.view(.stale).registry.callsCutByLink : nil
+        let response: APIResponse = try await self.change(api, request) { links, store throws(ClusterError) in
             try await links.join(token, addresses: addresses, replaces: replaces, store)
         }
+        return cut.map(response.warning) ?? response
     }
 
     /// Without the `Point` of a preview, it changes nothing and returns one.
@@ -100,7 +105,8 @@ enum DatacenterHandlers {
         }
         if revived == 0 { return response }
         return response.warning(
-            "the revoked tokens of the preview work again: delete them. The primary has an older version, or mirrors Consul"
+            "\(revived) of the revoked tokens work again: delete them. The primary keeps its last management token, "
+                + "and deletes none if it has an older version or mirrors Consul"
         )
     }
 

@@ -143,37 +143,23 @@ struct ConfigWrite: AsyncParsableCommand {
         // The server judges the entry. It may be of a later version.
         let new: ConfigEntry? = try? ConfigEntry(reading: entry)
         let interruptions: [String] = await client.interruptions(of: name, becoming: new)
-        func put(_ query: [(String, String)]) async throws -> AgentReply {
-            try await client.demand(
-                .PUT, "/v1/config", query: query, body: Array(entry.json.utf8),
-                failing: "Error writing config entry \(name.text)")
-        }
-        var cut: String?
-        if self.isDry || entry.json.contains("MeshGateway") || entry.json.contains("mesh_gateway") {
-            // An older server ignores `dry-run`. No entry has this index, so it writes nothing.
-            let query: [(String, String)] = [("dry-run", "true"), ("cas", "\(Int64.max)")]
-            // A secondary tries the entry against its copy, but the primary decides on the write.
-            let trial: AgentReply? = self.isDry ? try await put(query) : try? await put(query)
-            cut = trial?.headers["x-serai-warning"]
-            if let cut { Output.error("Warning: \(name.text): \(cut)") }
-            if self.isDry {
-                guard trial?.text == "true" else { throw CommandFailure("Error! -dry-run needs a newer server") }
-                for problem in (new?.settingsWithoutEffect ?? []) + interruptions {
-                    Output.error("Warning: \(name.text): \(problem)")
-                }
-                return self.api.showDone("Config entry is valid, and was not written: \(name.text)")
+        let trial: EntryTrial = .init(of: name, json: entry.json, client)
+        if self.isDry {
+            for problem in try await trial.cuts(isChecked: true) + (new?.settingsWithoutEffect ?? []) + interruptions {
+                Output.error("Warning: \(name.text): \(problem)")
             }
-            if cut != nil, Question.canBeAsked, !Question.isAgreed("Type yes to write it: ") {
-                throw CommandFailure("Nothing was changed.")
-            }
+            return self.api.showDone("Config entry is valid, and was not written: \(name.text)")
         }
-        let answer: AgentReply = try await put(self.cas ? [("cas", "\(self.modifyIndex)")] : [])
+        let cuts: [String] = try await trial.confirmCuts()
+        let answer: AgentReply = try await client.demand(
+            .PUT, "/v1/config", query: self.cas ? [("cas", "\(self.modifyIndex)")] : [],
+            body: Array(entry.json.utf8), failing: "Error writing config entry \(name.text)")
         guard answer.text == "true" else {
             throw CommandFailure("Config entry not updated: \(name.text)")
         }
         self.api.showDone("Config entry written: \(name.text)")
         if name.hasIntentions { await client.warnOfOutdatedProxies(of: name.name) }
-        if let warning = answer.headers["x-serai-warning"], warning != cut {
+        if let warning = answer.headers["x-serai-warning"], !cuts.contains(warning) {
             Output.error("Warning: \(name.text): \(warning)")
         }
         guard let new else {
@@ -243,6 +229,7 @@ struct ConfigDelete: AsyncParsableCommand {
             ?? EntryName(kind: self.kind, name: self.name)
         let client: APIClient = try self.api.client()
         let interruptions: [String] = await client.interruptions(of: entry, becoming: nil)
+        _ = try await EntryTrial(deleting: entry, client).confirmCuts()
         let answer = try await client.demand(
             .DELETE, entry.path, query: self.cas ? [("cas", "\(self.modifyIndex)")] : [],
             failing: "Error deleting config entry \(entry.text)")

@@ -57,7 +57,7 @@ struct ConnectCASet: AsyncParsableCommand {
             .PUT, "/v1/connect/ca/configuration", body: try JSONText.body(fields),
             failing: "Error setting CA configuration")
         self.api.showDone("Configuration updated!")
-        if let warning = reply.headers["x-serai-warning"] { Output.error("Warning: \(warning.printable)") }
+        reply.showWarning()
     }
 }
 

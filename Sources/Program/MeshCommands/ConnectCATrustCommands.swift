@@ -154,6 +154,6 @@ extension APIClient {
         let reply: AgentReply = try await self.demand(
             .PUT, "/v1/connect/ca/rotate", query: changingDomain ? [("new-trust-domain", "true")] : [],
             failing: "Error creating a new root")
-        if let warning = reply.headers["x-serai-warning"] { Output.error("Warning: \(warning.printable)") }
+        reply.showWarning()
     }
 }

@@ -126,8 +126,9 @@ struct IntentionCreate: AsyncParsableCommand {
                         throw CommandFailure(
                             "\(failing): duplicate intention found\nAdd -replace to replace this intention.")
                     }
-                    _ = try await client.demand(
-                        .PUT, IntentionPath.exact, query: pair, body: Array(body), failing: failing)
+                    try await client.demand(
+                        .PUT, IntentionPath.exact, query: pair, body: Array(body), failing: failing
+                    ).showWarning()
                     if intention.Action == "deny", (try? existing.decoded(IntentionRow.self))?.Action != "deny" {
                         await client.warnOfRevocation(at: intention.DestinationName)
                     }
@@ -136,9 +137,10 @@ struct IntentionCreate: AsyncParsableCommand {
                 }
             }
             do {
-                _ = try await client.demand(
+                try await client.demand(
                     hasPeer ? .PUT : .POST, hasPeer ? IntentionPath.exact : IntentionPath.all,
-                    query: hasPeer ? pair : [], body: Array(body), failing: failing)
+                    query: hasPeer ? pair : [], body: Array(body), failing: failing
+                ).showWarning()
             } catch let failure as APIClientError where failure.refusal?.cause == .duplicateIntention {
                 throw CommandFailure("\(failure)\nAdd -replace to replace this intention.")
             }
@@ -213,11 +215,13 @@ struct IntentionDelete: AsyncParsableCommand {
         let found: AgentReply = try await IntentionPath.find(self.arguments, client)
         let failing = "Error deleting the intention"
         if self.arguments.count == 1 {
-            _ = try await client.demand(
-                .DELETE, "\(IntentionPath.all)/\(PercentEncoding.of(self.arguments[0]))", failing: failing)
+            try await client.demand(
+                .DELETE, "\(IntentionPath.all)/\(PercentEncoding.of(self.arguments[0]))", failing: failing
+            ).showWarning()
         } else {
-            _ = try await client.demand(
-                .DELETE, IntentionPath.exact, query: IntentionPath.query(self.arguments), failing: failing)
+            try await client.demand(
+                .DELETE, IntentionPath.exact, query: IntentionPath.query(self.arguments), failing: failing
+            ).showWarning()
         }
         self.api.showDone("Intention deleted.")
         guard let old = try? found.decoded(IntentionRow.self) else {

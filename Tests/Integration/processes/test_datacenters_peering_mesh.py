@@ -219,6 +219,27 @@ def test_a_change_of_the_mode_says_beforehand_which_calls_it_cuts(world):
     assert wrong.returncode == 1 and "Protocol" in wrong.stderr
 
 
+def test_a_deletion_of_the_gateways_mode_names_the_calls_that_it_cuts(world):
+    node = world.west.cluster.agent()
+    try:
+        said = node.serai("config", "delete", "-kind", "service-defaults", "-name", "mesh-gateway").stderr
+        assert "ends the calls of web" in said
+    finally:
+        node.serai("config", "write", "-", stdin=GUIDE.block("service-defaults").code)
+    world.leads("db", "db")
+
+
+def test_a_transparent_proxy_counts_as_a_caller_of_a_peer(world):
+    node = world.west.cluster.agent()
+    proxy = {"DestinationServiceName": "batch", "Mode": "transparent", "MeshGateway": {"Mode": "local"}}
+    sidecar = {"Service": "batch-proxy", "Kind": "connect-proxy", "Port": 1, "Proxy": proxy}
+    node.put("/v1/catalog/register", {"Node": "pod", "Address": node.host, "Service": sidecar})
+    entry = json.dumps({"Kind": "service-defaults", "Name": "mesh-gateway"})
+    said = node.serai("config", "write", "-dry-run", "-", stdin=entry).stderr
+    node.put("/v1/catalog/deregister", {"Node": "pod"})
+    assert "ends the calls of batch and 1 more" in said
+
+
 def test_the_topology_has_the_upstreams_at_a_peer(world):
     found = world.west.cluster.agent().get("/v1/internal/ui/service-topology/web?kind=&traffic")["RemoteUpstreams"]
     assert found == [{"Name": name, "Peer": "east", "Health": "healthy"} for name in ("api", "db")]

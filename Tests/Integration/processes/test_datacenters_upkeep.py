@@ -158,6 +158,9 @@ def test_a_copy_that_differs_is_held_and_shared_writes_say_so(pair):
         (["acl", "policy", "create", "-name", "new"], ""),
         (["config", "write", "-"], '{"Kind": "service-defaults", "Name": "web"}'),
         (["config", "delete", *entry], ""),
+        (["intention", "create", "guest", "db"], ""),
+        (["intention", "create", "-replace", "-deny", "guest", "db"], ""),
+        (["intention", "delete", "guest", "db"], ""),
     ]:
         assert "does not reach dc2" in survivor.serai(*words, stdin=stdin).stderr, words
     untold = survivor.serai("connect", "ca", "distrust", "-rotate", "-wait=0s", check=False)
@@ -232,6 +235,36 @@ def test_a_token_that_a_restore_brings_back_stays_revoked(pair, folder, way):
         assert f"revoked: token {revoked.accessor}" in node.serai("datacenter", "accept", *flags, token=local).stdout
     assert [one.knows(revoked) for one in pair] == [way == "revived"] * 2
     assert all(one.knows(kept) for one in pair)
+
+
+def test_the_last_management_token_outlasts_its_revocation(pair, folder):
+    primary, secondary = pair
+    server, first = primary.any_server(), primary.operator
+    server.serai("snapshot", "save", folder / "backup")
+    second = secondary.token(Policies=[{"Name": "global-management"}])
+    local = secondary.token(Local=True, Policies=[{"Name": "global-management"}])
+    server.delete(f"/v1/acl/token/{server.get('/v1/acl/token/self')['AccessorID']}", token=second)
+    secondary.operate_with(local)
+    eventually(lambda: not secondary.knows(first))
+    server.serai("snapshot", "restore", folder / "backup", token=second)
+    secondary.copy_is("held")
+    assert "1 of the revoked tokens work again" in secondary.agent().serai("datacenter", "accept").stderr
+    assert all(one.knows(first) for one in pair)
+
+
+def test_a_mode_that_lacks_its_gateways_says_so_beforehand(pair):
+    primary, _ = pair
+    node = primary.agent()
+    gateway = {"Service": "mesh-gateway", "Kind": "mesh-gateway", "Port": 8443}
+    node.put("/v1/catalog/register", {"Node": "edge", "Address": "10.0.0.1", "Service": gateway})
+    entry = '{"Kind": "proxy-defaults", "Name": "global", "MeshGateway": {"Mode": "local"}}'
+    eventually(
+        lambda: node.serai("config", "write", "-dry-run", "-", stdin=entry).stderr,
+        lambda said: said.count("Warning") == 1 and "no mesh gateway is healthy: dc2" in said,
+    )
+    assert node.ask("/v1/config/proxy-defaults/global").status == 404
+    assert node.serai("config", "write", "-", stdin=entry).stderr.count("no mesh gateway is healthy") == 1
+    assert "Warning" not in node.serai("config", "write", "-", stdin=entry).stderr
 
 
 def test_a_revocation_at_the_old_primary_outlasts_a_promotion(pair):

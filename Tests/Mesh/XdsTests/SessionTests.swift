@@ -143,6 +143,17 @@ struct SessionTests {
         #expect(client.letters == ["clusters a", "endpoints a"])
     }
 
+    @Test(arguments: [nil, "refused"])
+    func aClusterKeepsItsLastEndpointUntilItsChangedRouteIsAnswered(refusal: String?) throws {
+        var first = try resources("a")
+        first.insert(.endpoint, try .endpoints(of: "a", [MeshInstance(address: "10.0.0.1", port: 1, weight: 1)]))
+        var client = try Client.started(first)
+        try client.step(.resources(try resources("a", version: "2", rules: "2")))
+        #expect(client.letters == ["routes ra"])
+        try client.answer(refusal)
+        #expect(client.letters == ["clusters a", "endpoints a"])
+    }
+
     @Test func aListenerWaitsForItsClusters() throws {
         var client = try Client.started(try resources("a"))
         try client.step(.resources(try resources("ab")))

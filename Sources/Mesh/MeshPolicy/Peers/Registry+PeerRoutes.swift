@@ -60,7 +60,8 @@ extension Registry {
     private var relayObstacle: String? {
         let gateways: [ServiceHealth] = self.meshGateways()
         if gateways.isEmpty { return "there is no mesh gateway here" }
-        for row in gateways where row.status != .critical {
+        // One in maintenance returns with its settings. One whose agent is gone may never return.
+        for row in gateways where self.check(Registry.agentCheckID, onNode: row.node.name)?.status != .critical {
             let name: String = "the mesh gateway on \(row.node.name.printable)"
             let own: MeshGatewayMode? = .init(rawValue: ProxyBlock(stored: row.service.proxyJSON).meshGateway.mode)
             if own ?? self.serviceSettings(row.service.name).value.meshGatewayMode != .local {
@@ -73,29 +74,74 @@ extension Registry {
         return nil
     }
 
-    /// The services with an upstream at a peer in the mode `local`, also by the upstream's resolver.
-    private var callersThroughOwnGateways: Set<String> {
+    /// The names, in lower case, whose entries lead some calls to a peer.
+    private var servicesThatLeadToPeers: Set<String> {
         let peerField: [UInt8] = Array(#""Peer":"#.utf8)
-        let resolved: Set<String> = Set(
-            self.documents(ConfigEntry.Kind.serviceResolver.rawValue).value.filter { $0.hasField(peerField) }
-                .map(\.name.asciiLowercased))
+        guard
+            self.documents(ConfigEntry.Kind.serviceResolver.rawValue).value.contains(where: { $0.hasField(peerField) })
+        else { return [] }
+        let kinds: [ConfigEntry.Kind] = [.serviceResolver, .serviceRouter, .serviceSplitter]
+        var chains: DiscoveryChains = .init(self, ChainView(datacenter: "dc1", trustDomain: "consul"))
+        return Set(kinds.flatMap { self.documents($0.rawValue).value.map(\.name.asciiLowercased) }).filter { name in
+            (try? chains.chain(of: name).value.get())?.targets.values.contains { $0.peer != nil } == true
+        }
+    }
+
+    /// The services and gateways that can call a peer in the mode `local`: by an upstream, by entries, or as transparent proxies.
+    private var callersThroughOwnGateways: Set<String> {
+        let resolved: Set<String> = self.servicesThatLeadToPeers
         let usual: MeshGatewayMode = self.serviceSettings("").value.meshGatewayMode
         var callers: Set<String> = []
         self.forEachSidecar { sidecar in
             guard let service = sidecar.proxiedService, !callers.contains(service) else { return }
             let block: ProxyBlock = .init(stored: sidecar.proxyJSON)
-            for upstream in block.upstreams
-            where !upstream.destinationPeer.isEmpty || resolved.contains(upstream.destinationName.asciiLowercased) {
-                let settings: ServiceSettings = self.serviceSettings(service).value
-                let peer: String? = upstream.destinationPeer.isEmpty ? nil : upstream.destinationPeer
+            var calls: [(name: String, peer: String?, mode: String)] = block.upstreams.compactMap {
+                let peer: String? = $0.destinationPeer.isEmpty ? nil : $0.destinationPeer
+                guard peer != nil || resolved.contains($0.destinationName.asciiLowercased) else { return nil }
+                return ($0.destinationName, peer, $0.meshGateway.mode)
+            }
+            if calls.isEmpty, resolved.isEmpty { return }
+            let settings: ServiceSettings = self.serviceSettings(service).value
+            if block.mode == "transparent" || settings.redirection.isOn {
+                calls += resolved.map { ($0, nil, "") }
+            }
+            for call in calls {
                 let modes: [MeshGatewayMode?] = [
-                    MeshGatewayMode(rawValue: upstream.meshGateway.mode),
-                    settings.upstream(upstream.destinationName, peer: peer).meshGatewayMode,
+                    MeshGatewayMode(rawValue: call.mode), settings.upstream(call.name, peer: call.peer).meshGatewayMode,
                     MeshGatewayMode(rawValue: block.meshGateway.mode), settings.upstreamGatewayMode,
                 ]
                 if modes.compactMap({ $0 }).first ?? usual == .local { callers.insert(service) }
             }
         }
-        return callers
+        return callers.union(
+            self.gateways(calling: resolved).filter { self.serviceSettings($0).value.meshGatewayMode == .local })
+    }
+
+    /// The ingress and API gateways that run here, and lead to one of these services.
+    private func gateways(calling services: Set<String>) -> [String] {
+        if services.isEmpty { return [] }
+        let kinds: [ConfigEntry.Kind] = [.ingressGateway, .apiGateway]
+        return kinds.flatMap { self.documents($0.rawValue).value.map(\.name) }.filter { gateway in
+            let behind: [String] =
+                self.services(behindIngressGateway: gateway, among: services.sorted()).map(\.service)
+                + (self.apiGateway(gateway)?.services ?? [])
+            return behind.contains { services.contains($0.asciiLowercased) }
+                && !self.instances(ofService: gateway).value.isEmpty
+        }
+    }
+
+    /// The mode of mesh gateways that this entry would turn on. Nil if the mode stays, or if calls would go directly.
+    public func gatewayMode(begunBy entry: ConfigEntry) -> MeshGatewayMode? {
+        guard entry.kind == .proxyDefaults || entry.kind == .serviceDefaults else { return nil }
+        var after: Registry = self
+        after.load(entry.document)
+        let name: String = entry.kind == .proxyDefaults ? "" : entry.name
+        let (old, new): (ServiceSettings, ServiceSettings) = (
+            self.serviceSettings(name).value, after.serviceSettings(name).value
+        )
+        let pairs: [(old: MeshGatewayMode?, new: MeshGatewayMode?)] = [
+            (old.meshGatewayMode, new.meshGatewayMode), (old.upstreamGatewayMode, new.upstreamGatewayMode),
+        ]
+        return pairs.first { $0.old != $0.new && $0.new ?? .direct != .direct }?.new
     }
 }

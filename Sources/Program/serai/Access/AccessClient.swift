@@ -37,7 +37,7 @@ public struct AccessClient {
 
     func demand(_ answer: AgentReply, failing: String) throws -> AgentReply {
         guard let refusal = answer.refusal else {
-            if let warning = answer.headers["x-serai-warning"] { Output.error("Warning: \(warning)") }
+            answer.showWarning()
             return answer
         }
         let advice = Self.advice(refusal, hasToken: !(self.client.token ?? "").isEmpty, isLogin: self.isLogin)

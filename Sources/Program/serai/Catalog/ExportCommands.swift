@@ -87,7 +87,7 @@ struct ServicesExport: AsyncParsableCommand {
             .PUT, "/v1/config", query: [("cas", "\(entry.ModifyIndex ?? 0)")],
             body: JSONText.body(entry.adding(self.name, for: peers)), failing: "Error writing config entry")
         guard try written.decoded(Bool.self) else { return false }
-        if let warning = written.headers["x-serai-warning"] { Output.error("Warning: \(warning)") }
+        written.showWarning()
         return true
     }
 

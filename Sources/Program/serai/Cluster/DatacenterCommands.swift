@@ -227,6 +227,7 @@ extension APIClient {
         // An unknown name has this status too.
         if reply.status == 404, try await self.send(.GET, DatacenterStatus.path).status == 404 { throw Self.tooOld }
         try reply.demandSuccess(failing: failing)
+        reply.showWarning()
         return reply
     }
 

@@ -37,7 +37,6 @@ struct DatacenterAccept: AsyncParsableCommand {
         if asks, !Question.isAgreed("Type yes to accept: ") { throw CommandFailure("Nothing was changed.") }
         let query: String = "?point=" + PercentEncoding.of(preview.point) + (self.revives ? "&revive-tokens" : "")
         let reply: AgentReply = try await client.changeLinks(.PUT, "accept" + query, failing: "Error accepting")
-        if let warning = reply.headers["x-serai-warning"] { Output.error("Warning: \(warning.printable)") }
         try reply.decoded([DatacenterStatus].self).showCopy(
             self.api, after: "Accepted", "This datacenter follows \(preview.primary).")
     }
