@@ -1,4 +1,4 @@
-"""The setting of production for `mesh`, `views`, `datacenters` or a flood: default deny, and TLS on HTTP and xDS.
+"""The setting of production for `mesh`, `views`, two clusters or a flood: default deny, and TLS on HTTP and xDS.
 
 The nodes also keep their plain HTTP port. The runner and the clients that write the history use it, with tokens.
 """

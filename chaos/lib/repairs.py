@@ -9,6 +9,7 @@ import copies
 import datacenters
 import faults
 import overload
+import peers
 
 
 def operate(node: Any, *words: object, seconds: float = 120) -> subprocess.CompletedProcess[str]:
@@ -109,4 +110,5 @@ class ShutOut(faults.Membership):
 FAULTS: dict[str, type[faults.Fault]] = faults.FAULTS | {
     "recover": Recover, "rotate-key": RotateKey, "shut-out": ShutOut, "flood": overload.Overload,
     "clone": copies.Clone, "fork": copies.Fork, "return": copies.Return, "cut-datacenters": datacenters.Cut,
+    "cut-peers": peers.Cut, "kill-peer": peers.Kill,
 }  # fmt: skip

@@ -28,6 +28,7 @@ import health
 import live
 import nodes
 import overload
+import peers
 import probes
 import production
 import repairs
@@ -89,6 +90,7 @@ class Run:
         self.guests = []
         self.views = None
         self.datacenters = None
+        self.peers = None
         #: The datacenter of this cluster, and the number of its first server and agent.
         self.datacenter, self.first = "dc2" if scenario.datacenters else "dc1", 1
         #: By the name of an agent that was cut off from all servers: until when it may be critical.
@@ -214,7 +216,7 @@ class Run:
             extra = revocations.CONFIG | (extra or {})
         if self.is_production:
             extra = production.config(node.is_server) | (extra or {})
-        if scenario.datacenters:
+        if scenario.has_two_clusters:
             servers = [f"10.77.0.{self.first + number}:{nodes.RPC}" for number in range(self.count)]
             extra = {"datacenter": self.datacenter, "retry_join": servers} | (extra or {})
         node.configure(self.count if expect else None, extra)
@@ -235,7 +237,7 @@ class Run:
     @property
     def is_production(self):
         """True for the setting of production.py. In it, the released version gives proxies at client agents no configuration."""
-        wanted = self.scenario.mesh or self.scenario.views or self.scenario.has_flood or self.scenario.datacenters
+        wanted = self.scenario.mesh or self.scenario.views or self.scenario.has_flood or self.scenario.has_two_clusters
         return wanted and self.cluster.is_ours and not self.scenario.previous
 
     def members(self):
@@ -602,6 +604,13 @@ class Run:
             self.datacenters = datacenters.Datacenters(self, home)
             self.guests.append(self.datacenters)
             far = self.datacenters.join()
+        if self.scenario.peering:
+            if not self.cluster.is_ours:
+                raise Invalid("Consul's peers connect in another way")
+            east = Run(self.scenario, self.options, self.network, self.here, self.folder / "nodes/east")
+            self.peers = peers.Peers(self, east)
+            self.guests.append(self.peers)
+            self.peers.establish()
         addresses = [*far, *(node.address for node in self.cluster.nodes.values())]
         self.crowd = clients.Crowd(
             self.folder, addresses, self.options.clients or self.scenario.clients, self.seed, self.scenario.shares,
@@ -628,6 +637,8 @@ class Run:
         self.heal()
         if self.datacenters:
             self.datacenters.heal()
+        if self.peers:
+            self.peers.heal()
         if bystanders:
             bystanders.settle()
         self.phase = "works again"
@@ -655,6 +666,8 @@ class Run:
         records = self.survey()
         for node in self.cluster.agents + self.cluster.servers:  # agents first, because the servers must record that they leave
             self.note_end(node)
+        if self.peers:
+            self.peers.stop()
         if self.cluster.is_ours:
             self.check_databases()
         self.scan_logs()
@@ -731,7 +744,7 @@ def perform(scenario, options, net, here):
     if scenario.deploy:
         return report.write(run, *attempt(run, lambda: deploy.perform(run)))
     findings, trouble = attempt(run, run.perform) if scenario.faults and options.only != "drills" else ([], None)
-    if not options.consul and options.only != "history" and not scenario.has_flood and not scenario.datacenters:
+    if not options.consul and options.only != "history" and not scenario.has_flood and not scenario.has_two_clusters:
         second = Run(scenario, options, net, here, run.folder / "drills")
         _, second_trouble = attempt(second, drills.Drills(second).perform)
         run.drilled, trouble = second.drilled, trouble or second_trouble

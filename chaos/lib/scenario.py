@@ -21,6 +21,7 @@
     access = true          # turns access control on, and creates and deletes tokens: see revocations.py
     views = true           # checks what the agents answer from their memory, under default deny: see views.py
     datacenters = true     # the cluster is dc2, and clients also reach it through dc1; no drills: see datacenters.py
+    peering = true         # the cluster has a peer, and both export services; no drills: see peers.py
     previous = true        # the cluster starts with the released version
     expected_log = ["…"]   # regular expressions for errors in the log that this scenario causes
 
@@ -28,7 +29,7 @@
     [config]               # added to the configuration of every server
     [floors]               # minimum numbers for a valid run: operations (per second), elections, snapshots, faults
 
-    [[fault]]              # see faults.py, repairs.py, overload.py and datacenters.py
+    [[fault]]              # see faults.py, repairs.py, overload.py, datacenters.py and peers.py
     kind = "kill"
     target = "leader"
     every = [3, 6]
@@ -49,6 +50,7 @@ KNOWN = {
     "about": str, "servers": int, "agents": int, "seconds": int, "clients": int, "pause": (int, float), "disk": int,
     "watch_disk": bool, "slow_sync": bool, "proxy": bool, "clock": bool, "preload": int, "races": int, "expected_log": list,
     "no_failures": bool, "mesh": bool, "envoy": bool, "health": bool, "access": bool, "views": bool, "datacenters": bool,
+    "peering": bool,
     "previous": bool, "deploy": bool, "shares": dict, "config": dict, "floors": dict, "fault": list, "drill": list,
 }
 FLOORS = {"operations": 50, "elections": 0, "snapshots": 0, "faults": 1}
@@ -96,8 +98,15 @@ class Scenario:
         self.datacenters = data.get("datacenters", False)
         if self.datacenters != any(fault.get("kind") == "cut-datacenters" for fault in self.faults):
             raise Mistake(f"{name}: datacenters = true and the fault cut-datacenters need each other")
-        if self.datacenters and (self.proxy or self.access or self.previous or self.disk or self.preload or self.drills):
-            raise Mistake(f"{name}: datacenters takes no proxy, access, previous, disk, preload or drill")
+        self.peering = data.get("peering", False)
+        of_peers = {fault.get("kind") for fault in self.faults} & {"cut-peers", "kill-peer"}
+        if len(of_peers) != (2 if self.peering else 0):
+            raise Mistake(f"{name}: peering = true and the faults cut-peers and kill-peer need each other")
+        if self.peering and self.datacenters:
+            raise Mistake(f"{name}: choose either datacenters or peering")
+        self.has_two_clusters = self.datacenters or self.peering
+        if self.has_two_clusters and (self.proxy or self.access or self.previous or self.disk or self.preload or self.drills):
+            raise Mistake(f"{name}: datacenters and peering take no proxy, access, previous, disk, preload or drill")
         if self.mesh and self.agents < 2:
             raise Mistake(f"{name}: mesh needs two agents")
         if (self.mesh or self.views) and self.access:
