@@ -1,7 +1,7 @@
-# takes: 150 s
+# takes: 200 s
 # needs: envoy
 # root: each node has a network and a host name of its own
-"""Everything works after each of some routine operations. The seed chooses them.
+"""Everything works at three sites after each of some routine operations. The seed chooses them, and their sites.
 
 LIFECYCLE_OPERATIONS names them instead, with commas, or is `all`. LIFECYCLE_MINUTES searches that long.
 """
@@ -9,5 +9,5 @@ LIFECYCLE_OPERATIONS names them instead, with commas, or is `all`. LIFECYCLE_MIN
 from lifecycle.play import play_all
 
 
-def test_a_new_deployment_survives_routine_operations(folder):
+def test_new_sites_survive_routine_operations(folder):
     play_all(folder, length=3)

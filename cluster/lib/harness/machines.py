@@ -82,6 +82,10 @@ def new_network(link: str, bridge: str) -> int:
     return namespace
 
 
+def switch_of(network: str) -> str:
+    return "switch" if network == NETWORK else f"to-{network}"
+
+
 class Machine(Node):
     """HTTP, DNS and xDS listen only on the loopback address of the machine."""
 
@@ -89,13 +93,15 @@ class Machine(Node):
         super().__init__(folder, config, operator)
         self.hosts, self.link = hosts, self.name
         self.program = [*as_user(AGENT), SERAI]
-        self.namespace = new_network(self.link, "switch")
+        network = next((host.rpartition(".")[0] for host in hosts if ":" not in host), NETWORK)
+        self.router = f"{network}.254"
+        self.namespace = new_network(self.link, switch_of(network))
         with self.inside():
             for host in hosts:
                 if ":" in host:
                     ip(f"address add {host}/64 dev eth0 nodad")
                 else:
-                    ip(f"address add {host}/24 dev eth0", f"route add default via {OUTSIDE}")
+                    ip(f"address add {host}/24 dev eth0", f"route add default via {self.router}")
 
     @property
     def host(self) -> str:
@@ -111,7 +117,7 @@ class Machine(Node):
     def move(self, host: str) -> None:
         """This IPv4 address replaces all others. The node uses it from its next start."""
         with self.inside():
-            ip("address flush dev eth0", f"address add {host}/24 dev eth0", f"route replace default via {OUTSIDE}")
+            ip("address flush dev eth0", f"address add {host}/24 dev eth0", f"route replace default via {self.router}")
         self.hosts, self.config["bind_addr"] = [host], host
 
     def remove(self) -> None:
@@ -122,6 +128,8 @@ class Machine(Node):
 class Machines(Cluster):
     #: The class of the nodes.
     machine: type[Machine] = Machine
+    #: The IPv4 addresses begin so. Clusters that run side by side need different ones, and different names of nodes.
+    network = NETWORK
 
     def __init__(self, folder: pathlib.Path, *arguments: Any, families: Sequence[int] = (4,), **options: Any) -> None:
         """`families` are the versions of IP that the machines have. Nodes use the first one."""
@@ -130,19 +138,20 @@ class Machines(Cluster):
             raise Failed(
                 "machines change the network and /etc/resolv.conf: use Tests/Integration/processes/run and `# root:`"
             )
-        ip("link add switch type bridge", "link set switch up", f"address add {OUTSIDE}/24 dev switch")
+        switch = switch_of(self.network)
+        ip(f"link add {switch} type bridge", f"link set {switch} up", f"address add {self.network}.254/24 dev {switch}")
         if 6 in families:
-            ip(f"address add {NETWORK6}254/64 dev switch nodad")
+            ip(f"address add {NETWORK6}254/64 dev {switch} nodad")
         super().__init__(folder, *arguments, **options)
 
     def add(self, role: str) -> Node:
         plain = super().add(role)
         number = plain.host.rpartition(".")[2]
-        hosts = [f"{NETWORK}.{number}" if family == 4 else NETWORK6 + number for family in self.families]
+        hosts = [f"{self.network}.{number}" if family == 4 else NETWORK6 + number for family in self.families]
         # With only IPv6, a node must find its address with the default.
         has_four = self.families[0] == 4
         config = plain.config | {"bind_addr": hosts[0] if has_four else "0.0.0.0", "client_addr": "127.0.0.1"}
-        server = rf"{NETWORK}.\1" if has_four else rf"[{NETWORK6}\1]"
+        server = rf"{self.network}.\1" if has_four else rf"[{NETWORK6}\1]"
         config["retry_join"] = [re.sub(r"127\.0\.0\.(\d+)", server, address) for address in config["retry_join"]]
         group = self.servers if role == "server" else self.agents
         group[-1] = self.machine(plain.folder, config, self.operator, hosts)
@@ -162,7 +171,7 @@ class Machines(Cluster):
             for node in self.nodes:
                 if isinstance(node, Machine):
                     node.remove()
-            ip("link delete switch")
+            ip(f"link delete {switch_of(self.network)}")
 
 
 class MachineMesh(Mesh):

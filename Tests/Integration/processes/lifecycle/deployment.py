@@ -1,4 +1,4 @@
-"""The machines of the deployment, and the small steps of its operator."""
+"""The machines of one site, and the small steps of its operator."""
 
 import contextlib
 import itertools
@@ -6,20 +6,24 @@ import json
 import pathlib
 import random
 import threading
-from collections.abc import Callable, Iterator, Sequence
-from typing import Any, Self
+import uuid
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any
 
 import backups
-from harness import PRODUCTION, SERAI, Instance, Node, Token, eventually, find_envoy, free_port, run
+from harness import PRODUCTION, SERAI, Instance, Node, Setting, Token, eventually, find_envoy, free_port, run
 from harness.machines import AGENT, Machine, MachineMesh, Machines, as_user
 from workloads import Signer
 
 from .traffic import Traffic
 
 Check = Callable[[], None]
-#: The name in `retry_join`. It resolves to the current servers.
-SERVERS = "servers.test"
 RETAIN = 3
+SERVER_PORT = 8300
+#: The ports of a mesh gateway: for linked datacenters, and for peers.
+GATEWAY_PORT, PEERS_PORT = 8443, 8444
+#: It is the same at all sites, so a secondary's nodes still have a token after the join.
+DNS_SECRET = str(uuid.uuid4())
 
 
 class Host(Machine):
@@ -46,61 +50,97 @@ class Host(Machine):
 
 
 class Deployment(Machines):
-    """Three servers and two client agents at first. `web` and most clients are on agent 1, and `api` is on agent 2."""
+    """One site: three servers and two client agents at first.
+
+    `web`, the gateways and most clients are on agent 1, and `api` is on agent 2.
+    """
 
     machine = Host
 
-    def __init__(self, folder: pathlib.Path, seed: int, program: str) -> None:
-        self.dice, self.program = random.Random(seed), program
+    def __init__(
+        self, folder: pathlib.Path, network: str, datacenter: str, seed: int, program: str, size: Setting = PRODUCTION
+    ) -> None:
+        """The site has the name of its folder. Its peers call it so, too."""
+        self.name, self.network, self.datacenter = folder.name, network, datacenter
+        self.dice, self.program = random.Random(f"{seed} {self.name}"), program
+        #: The name in `retry_join`. It resolves to the current servers.
+        self.servers_name = f"{self.name}-servers.test"
+        #: All sites, with this one.
+        self.sites: Sequence[Deployment] = [self]
+        #: The other datacenter of the federation, and the peer whose services this site calls.
+        self.linked: Deployment | None = None
+        self.peer: Deployment | None = None
+        self.is_secondary = False
+        #: The peers that dial the addresses of the servers, and not their name.
+        self.dialed_by_address: set[Deployment] = set()
+        #: The names of the services that `peer` must see.
+        self.exports: list[str] = []
         self.numbers = itertools.count(1)
         #: All machines, also the destroyed ones.
         self.hosts: list[Host] = []
         #: The machines that exist beside `nodes`, such as those of a drill.
         self.guests: list[Node] = []
         self.saved_key, self.store = folder / "keys/cluster.key", folder / "backups"
+        config = {"datacenter": datacenter, "retry_join": [self.servers_name], "acl": {"tokens": {"dns": DNS_SECRET}}}
         # The packages set `leave_on_terminate` so.
-        super().__init__(folder, PRODUCTION, {"retry_join": [SERVERS], "leave_on_terminate": False})
+        super().__init__(folder, size, {**config, "leave_on_terminate": False})
+        self.dns_secret = DNS_SECRET
         self.mesh, self.signer = MachineMesh(self, find_envoy()), Signer(folder)
         self.checks: dict[str, Check] = {}
         #: Threads of uses end when it is set.
         self.over = threading.Event()
+        #: What uses have started, beside nodes and proxies. It ends with the site.
+        self.extras = contextlib.ExitStack()
 
-    def __enter__(self) -> Self:
-        (self.folder / "hosts").touch()
-        run("mount", "--bind", self.folder / "hosts", "/etc/hosts")
-        self.publish_servers()
-        return super().__enter__()
+    def __repr__(self) -> str:
+        return self.name
+
+    @property
+    def callees(self) -> list["Deployment"]:
+        """The other sites whose `api` this site's `web` calls. Each is an upstream under the site's name."""
+        return [other for other in (self.linked, self.peer) if other]
 
     def start(self) -> None:
         super().start()
         for host in self.hosts:
             host.join_token.unlink()
-        self.mesh.use_http()
+
+    def start_services(self, *upstreams: str) -> None:
+        """`upstreams` are those of `web`, beside each `api`."""
+        ports = {other.name: free_port() for other in self.callees}
+        places = [{"Datacenter" if other is self.linked else "DestinationPeer": other.name} for other in self.callees]
+        far = [
+            {"DestinationName": "api", "LocalBindPort": port, **place}
+            for port, place in zip(ports.values(), places, strict=True)
+        ]
         self.api = self.service("api", self.agent(2))
-        self.web = self.service("web", self.agent(1), "api", "shop", "ledger", "vault")
-        self.traffic = Traffic(self, self.web)
+        self.web = self.service("web", self.agent(1), *far, "api", *upstreams)
+        self.web.upstreams |= ports
+        self.traffic = Traffic(self, self.web, list(ports))
+        if far:
+            host, token = self.agent(1).host, self.token(services=["mesh-gateway"], Local=True)
+            addresses = [f"-address={host}:{GATEWAY_PORT}", f"-peering-address={host}:{PEERS_PORT}"]
+            self.mesh.start_envoy(self.agent(1), "mesh-gateway", token, ["-gateway=mesh", "-register", *addresses])
 
     def __exit__(self, kind: object, *_: object) -> None:
         self.over.set()
         for workload in self.mesh.workloads:
             workload.stop()
         self.agents += self.guests
-        try:
+        with self.extras:
             super().__exit__(kind)
-        finally:
-            run("umount", "/etc/hosts")
 
     def unexpected_lines(self) -> list[str]:
         return [f"{host}: {line}" for host in self.hosts for line in self.logs.unexpected(host.log)]
 
-    def service(self, name: str, node: Node, *upstreams: str) -> Instance:
-        """It has the address of its node, and responds with its name, the path and the header X-Round."""
+    def service(self, name: str, node: Node, *upstreams: str | Mapping[str, Any]) -> Instance:
+        """It has the address of its node, and responds with its name, the path, the header X-Round and the site."""
         port = free_port()
         instance = self.mesh.service(
             name,
             node,
             upstreams=upstreams,
-            respond=lambda call: f"{name} {call.path} {call.headers['X-Round']}",
+            respond=lambda call: f"{name} {call.path} {call.headers['X-Round']} {self}",
             Address="",
             Connect={"SidecarService": {"Port": port, "Checks": [{"Name": "Its service", "AliasService": name}]}},
         )
@@ -111,7 +151,7 @@ class Deployment(Machines):
 
     def next_place(self, role: str) -> tuple[str, int]:
         number = next(self.numbers)
-        return f"{role}-{number}", number
+        return f"{self}-{role}-{number}", number
 
     def host(self, node: Node) -> Host:
         assert isinstance(node, Host)
@@ -146,10 +186,10 @@ class Deployment(Machines):
         self.publish_servers()
 
     def publish_servers(self) -> None:
-        lines = ["127.0.0.1 localhost", *(f"{server.host} {SERVERS}" for server in self.servers)]
+        lines = [f"{server.host} {site.servers_name}" for site in self.sites for server in site.servers]
         # One write of a fixed size, so that no node reads an empty file.
-        with (self.folder / "hosts").open("r+") as file:
-            file.write("\n".join(lines).ljust(1000, "\n"))
+        with (self.folder.parent / "hosts").open("r+") as file:
+            file.write("\n".join(["127.0.0.1 localhost", *lines]).ljust(1000, "\n"))
 
     def join_servers(self, count: int) -> None:
         """Returns when they vote."""

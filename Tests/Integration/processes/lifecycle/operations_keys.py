@@ -1,5 +1,6 @@
 """Rotations, as in docs/guides/cluster-key.md and mesh/certificates.md."""
 
+import contextlib
 import json
 import shutil
 
@@ -16,12 +17,17 @@ def rotate_key(site: Deployment) -> None:
     # HTTPS clients restart to read the new ca.pem. A proxy's restart interrupts its service, so the calls pause.
     for node in site.nodes:
         node.tls = None
-    with site.traffic.streams["calls"].turn:
+    routes = [(site, "api"), *((site, other.name) for other in site.callees)]
+    routes += [(other, site.name) for other in site.callees]
+    with contextlib.ExitStack() as paused:
+        for caller, upstream in routes:
+            paused.enter_context(caller.traffic.streams["calls" if upstream == "api" else upstream].turn)
         for process in site.mesh.processes:
             process.stop()
             with (site.api if process is site.api.envoy.process else site.web).node.inside():
                 process.start()
-        site.web.reaches("api")
+        for caller, upstream in routes:
+            caller.web.reaches(upstream)
 
 
 @operation()

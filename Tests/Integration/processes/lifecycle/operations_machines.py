@@ -1,8 +1,8 @@
 """Restarts, replacements and moves, as in docs/guides/operations.md and upgrading.md."""
 
 from harness import SERAI, eventually, run
-from harness.machines import NETWORK
 
+from . import links
 from .deployment import Deployment, Host, start_together
 from .tables import operation
 
@@ -110,7 +110,7 @@ def move(site: Deployment, *hosts: Host) -> None:
     for host in hosts:
         host.stop()
     for host in hosts:
-        host.move(f"{NETWORK}.{next(site.numbers)}")
+        host.move(f"{site.network}.{next(site.numbers)}")
     site.publish_servers()
     start_together(hosts)
 
@@ -123,9 +123,10 @@ def move_server(site: Deployment) -> None:
 @operation(writes=60)
 def move_all_servers(site: Deployment) -> None:
     move(site, *map(site.host, site.servers))
+    links.announce_addresses(site)
 
 
-@operation(calls=40)
+@operation(calls=40, far_calls=40)
 def move_agent(site: Deployment) -> None:
     """The only instance of `api` moves with it."""
     move(site, site.host(site.api.node))

@@ -9,8 +9,12 @@ import backups
 from harness import Node, eventually, stays
 from newcomers import catalog_id
 
-from .deployment import RETAIN, SERVERS, Deployment, Host, firewall, start_together
+from . import links
+from .deployment import RETAIN, Deployment, Host, firewall, start_together
 from .tables import operation
+
+#: In seconds. No call crosses a restored link or peering until the operator has resumed it.
+SUSPENDED = 60
 
 
 def next_backup(site: Deployment) -> pathlib.Path:
@@ -43,6 +47,21 @@ def restore_in_place(site: Deployment) -> None:
         restore(site.agent(1), site.folder / "saved.snap")
 
 
+@operation(roles=("primary",), logs=links.REFUSED_TOKEN)
+def restore_and_accept(site: Deployment) -> None:
+    """The backup has a token that was revoked since, so the secondary is held. The token stays revoked."""
+    secondary, token = links.other_datacenter(site), site.token()
+    secondary.agent(1).get("/v1/acl/token/self", token=token)
+    with site.traffic.losing_writes():
+        site.agent(1).serai("snapshot", "save", site.folder / "saved.snap")
+        secondary.agent(1).delete(f"/v1/acl/token/{token.accessor}")
+        move_on(site)
+        restore(site.agent(1), site.folder / "saved.snap")
+    links.accept(secondary)
+    for one in (site, secondary):
+        links.comes_to_refuse(one.agent(2), token)
+
+
 def rebuild(site: Deployment, *, closed_to: Sequence[Node]) -> None:
     with site.traffic.losing_writes():
         backup = next_backup(site)
@@ -57,15 +76,16 @@ def rebuild(site: Deployment, *, closed_to: Sequence[Node]) -> None:
         restore(new[0], backup)
     for server in new:
         server.join_token.unlink()
+    links.resume(site)
 
 
-@operation(writes=90, logs=("ACL not found",))
+@operation(writes=90, far_calls=SUSPENDED, logs=("ACL not found",))
 def restore_into_new_servers(site: Deployment) -> None:
     """The agents reach the servers while those are empty, and know no token."""
     rebuild(site, closed_to=[])
 
 
-@operation(writes=90)
+@operation(writes=90, far_calls=SUSPENDED)
 def restore_behind_firewall(site: Deployment) -> None:
     """The agents reach the new servers only after the restore."""
     rebuild(site, closed_to=site.agents)
@@ -118,7 +138,7 @@ def declared_drill(site: Deployment) -> None:
     server, agent = machines_of_drill(site)
     for host in (server, agent):
         host.config["drill"] = True
-    agent.config["retry_join"].insert(0, SERVERS)
+    agent.config["retry_join"].insert(0, site.servers_name)
     assert practise(site, server, agent) >= RETAIN, "the drill has deleted backups of production"
     assert not catalog_id(site, agent.name)
     site.destroy(server, agent)
@@ -129,10 +149,10 @@ def declared_drill(site: Deployment) -> None:
 def undeclared_drill(site: Deployment) -> None:
     """It runs behind a firewall. Its agent is left over, and later gets production's settings."""
     server, agent = machines_of_drill(site)
-    with firewall([server, agent], site.nodes):
+    with firewall([server, agent], [node for one in site.sites for node in one.nodes]):
         fewest = practise(site, server, agent)
     site.destroy(server)
-    agent.config["retry_join"] = [SERVERS]
+    agent.config["retry_join"] = [site.servers_name]
     agent.start(wait=False)
     what = "production serves, and the leftover agent uses it"
     eventually(lambda: production_serves(site) and agent.get("/v1/kv/after-backup"), what=what, seconds=70, pause=1)

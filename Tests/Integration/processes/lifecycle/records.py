@@ -16,9 +16,6 @@ EXCUSED = {
     ],
     "the traffic checks that a write is applied once": ["dedup_clients", "dedup_results"],
     "only an operation writes it, and remove_and_replace_server uses it": ["revoked_nodes"],
-    "they need a second cluster": [
-        "links", "copy", "copy-page", "revoked-token", "peering", "peering-deletion", "exported-services",
-    ],
     "they need Consul": ["migration", "migration-session", "imported-index"],
     "it needs a Vault that fails": ["connect-ca-trouble"],
     "it needs data of version 0.2.0": ["sealing"],

@@ -4,22 +4,22 @@ import logins
 from harness import Token, eventually
 
 from .deployment import Check, Deployment
-from .tables import use
+from .tables import Where, use
 
 
-@use("acl-auth-method", "acl-binding-rule", "acl-role", "acl-policy", "acl-token")
+@use("acl-auth-method", "acl-binding-rule", "acl-role", "acl-policy", "acl-token", where=Where.EACH_SITE)
 def login(site: Deployment) -> Check:
     """A new login works, and so does that of the round before."""
-    node = site.agent(1)
-    policy = node.put("/v1/acl/policy", {"Name": "jobs", "Rules": 'key_prefix "jobs/" { policy = "write" }'})
-    node.put("/v1/acl/role", {"Name": "jobs", "Policies": [{"ID": policy["ID"]}]})
+    node, name = site.agent(1), f"jobs-{site}"
+    policy = node.put("/v1/acl/policy", {"Name": name, "Rules": 'key_prefix "jobs/" { policy = "write" }'})
+    node.put("/v1/acl/role", {"Name": name, "Policies": [{"ID": policy["ID"]}]})
     config = {"JWTValidationPubKeys": [site.signer.pem], "BoundAudiences": ["consul.io"]}
-    logins.add_method(node, "jobs", "jwt", config, "job")
-    node.put("/v1/acl/binding-rule", {"AuthMethod": "jobs", "BindType": "role", "BindName": "jobs"})
+    logins.add_method(node, name, "jwt", config, "job")
+    node.put("/v1/acl/binding-rule", {"AuthMethod": name, "BindType": "role", "BindName": name})
     tokens: list[Token] = []
 
     def check() -> None:
-        response = logins.login(node, "jobs", site.signer.workload())
+        response = logins.login(node, name, site.signer.workload())
         assert logins.services(response) == ["job"]
         tokens.append(Token(response.json()["SecretID"]))
         for token in tokens:

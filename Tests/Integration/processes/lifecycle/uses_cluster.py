@@ -7,7 +7,7 @@ from harness import SERAI, eventually, run
 from newcomers import REFUSALS, catalog_id, enter
 
 from .deployment import Check, Deployment, Host
-from .tables import use
+from .tables import Where, use
 
 #: After a key rotation, the servers refuse the old CA before they look at a ban.
 OLD_KEY = "key was replaced|key that was replaced|can't join with the cluster's new key"
@@ -25,7 +25,7 @@ def is_refused(site: Deployment, host: Host, reason: str) -> None:
     assert not catalog_id(site, host.name)
 
 
-@use("join-token", "join")
+@use("join-token", "join", where=Where.EACH_SITE)
 def join(site: Deployment) -> Check:
     host, token = site.add_guest("agent"), site.token('operator = "write"')
 
@@ -59,7 +59,7 @@ def shut_out_node(site: Deployment) -> Check:
     return lambda: is_refused(site, host, "shut out")
 
 
-@use("backups")
+@use("backups", where=Where.EACH_SITE)
 def scheduled_backup(site: Deployment) -> Check:
     node = site.agent(1)
 
@@ -71,7 +71,7 @@ def scheduled_backup(site: Deployment) -> Check:
     return check
 
 
-@use("autopilot", "voters")
+@use("autopilot", "voters", where=Where.EACH_SITE)
 def autopilot_settings(site: Deployment) -> Check:
     """The thresholds suit a busy machine."""
     settings = ["-last-contact-threshold=2s", "-server-stabilization-time=3s"]

@@ -6,14 +6,14 @@ import threading
 from harness import Node, Token, eventually
 
 from .deployment import Check, Deployment
-from .tables import use
+from .tables import Where, use
 
 
 def may_write(**prefixes: str) -> str:
     return "".join(f'{kind}_prefix "{prefix}" {{ policy = "write" }}\n' for kind, prefix in prefixes.items())
 
 
-@use("kv", "tombstones", "table_indexes")
+@use("kv", "tombstones", "table_indexes", where=Where.EACH_SITE)
 def keys(site: Deployment) -> Check:
     node, token = site.agent(1), site.token(may_write(key="app/"))
     node.put("/v1/kv/app/count?flags=7", 0, token=token)
@@ -33,7 +33,7 @@ def keys(site: Deployment) -> Check:
     return check
 
 
-@use("sessions", "lock_delays")
+@use("sessions", "lock_delays", where=Where.EACH_SITE)
 def held_lock(site: Deployment) -> Check:
     node, token = site.agent(1), site.token(may_write(key="held/", session=site.agent(1).name))
 
@@ -55,7 +55,7 @@ def held_lock(site: Deployment) -> Check:
     return check
 
 
-@use("sessions")
+@use("sessions", where=Where.EACH_SITE)
 def fence(site: Deployment) -> Check:
     node, token = site.agent(1), site.token(may_write(key="job/", session=site.agent(1).name))
     fences = [0]
@@ -67,7 +67,7 @@ def fence(site: Deployment) -> Check:
     return check
 
 
-@use("history", "service_indexes")
+@use("history", "service_indexes", where=Where.EACH_SITE)
 def watches(site: Deployment) -> Check:
     """Blocking queries stay open through all operations."""
     token = site.token(may_write(key="watched"), services=["watched"])
@@ -93,7 +93,7 @@ def watches(site: Deployment) -> Check:
     return check
 
 
-@use("nodes", "services", "checks")
+@use("nodes", "services", "checks", where=Where.EACH_SITE)
 def dns(site: Deployment) -> Check:
     node, token = site.agent(2), site.service_token("cache")
     node.put("/v1/agent/service/register", {"Name": "cache", "Check": {"TTL": "24h"}}, token=token)
@@ -110,7 +110,7 @@ def dns(site: Deployment) -> Check:
     return check
 
 
-@use("prepared-query")
+@use("prepared-query", where=Where.EACH_SITE)
 def prepared_query(site: Deployment) -> Check:
     """Only the encrypted token in the query lets an anonymous caller see the instances."""
     node, query = site.agent(1), {"Name": "best", "Service": {"Service": "api"}, "Token": site.web.token.secret}

@@ -8,6 +8,7 @@ import contextlib
 import itertools
 import json
 import ssl
+import threading
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -17,12 +18,23 @@ from harness.machines import OUTSIDE
 from .deployment import Check, Deployment
 from .tables import use
 
+#: Several checks edit the intentions of `api`.
+EDITING = threading.Lock()
+
 
 @contextlib.contextmanager
 def editing(site: Deployment, kind: str, name: str) -> Iterator[Any]:
-    entry = site.agent(1).get(f"/v1/config/{kind}/{name}")
-    yield entry
-    assert site.agent(1).put(f"/v1/config?cas={entry['ModifyIndex']}", entry) is True
+    with EDITING:
+        entry = site.agent(1).get(f"/v1/config/{kind}/{name}")
+        yield entry
+        assert site.agent(1).put(f"/v1/config?cas={entry['ModifyIndex']}", entry) is True
+
+
+def close(site: Deployment, path: str, *, rule: int, peer: str = "") -> None:
+    """Denies `web` this path of `api`, in place of the path that the rule had."""
+    with editing(site, "service-intentions", "api") as entry:
+        (source,) = (one for one in entry["Sources"] if (one["Name"], one.get("Peer", "")) == ("web", peer))
+        source["Permissions"][rule]["HTTP"]["PathExact"] = path
 
 
 def comes_to(call: Callable[[], Answer], status: int, text: str = "") -> None:
@@ -32,16 +44,12 @@ def comes_to(call: Callable[[], Answer], status: int, text: str = "") -> None:
 
 @use("service-intentions", "proxy-defaults")
 def allowed_and_denied_call(site: Deployment) -> Check:
-    rules = [{"Action": "deny", "HTTP": {"PathExact": "/closed"}}, {"Action": "allow", "HTTP": {"PathPrefix": "/"}}]
-    site.mesh.write({"Kind": "service-intentions", "Name": "api", "Sources": [{"Name": "web", "Permissions": rules}]})
     rounds = itertools.count()
 
     def check() -> None:
         path = f"/closed-{next(rounds)}"
         site.web.reaches("api", path)
-        with editing(site, "service-intentions", "api") as entry:
-            (source,) = (one for one in entry["Sources"] if one["Name"] == "web")
-            source["Permissions"][0]["HTTP"]["PathExact"] = path
+        close(site, path, rule=0)
         comes_to(lambda: site.web.call("api", path), 403)
 
     return check
@@ -125,6 +133,8 @@ def terminating_gateway(site: Deployment) -> Check:
         service = {"Service": name, "Port": port}
         site.agent(1).put("/v1/catalog/register", {"Node": "outside", "Address": OUTSIDE, "Service": service})
     site.mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": name} for name in names]})
+    # It runs only here, and the other datacenter has the gateways' entries, too.
+    site.mesh.write({"Kind": "service-resolver", "Name": "ledger", "Redirect": {"Datacenter": site.datacenter}})
     site.mesh.allow("web", "ledger")
     site.mesh.gateway("terminating", "exit", services=names)
 
