@@ -81,7 +81,9 @@ def play(folder: pathlib.Path, seed: int, steps: Sequence[str], program: str) ->
                 site.traffic.focus(allowed_outages(operation, struck, site))
             operation.perform(struck)
             struck.wait_for_voters()
-            asked = {struck.servers[-1]: tokens[struck], **{site.agent(1): tokens[site] for site in everywhere}}
+            # The doctor of a site that still runs the release is not under test.
+            asked = {site.agent(1): tokens[site] for site in everywhere if site.program == SERAI}
+            asked[struck.servers[-1]] = tokens[struck]
             with concurrent.futures.ThreadPoolExecutor() as pool:
                 list(pool.map(wait_for_doctor, asked, asked.values()))
             run_uses(everywhere[0], everywhere if number == len(steps) else [struck])
