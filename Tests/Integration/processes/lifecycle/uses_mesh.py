@@ -133,8 +133,6 @@ def terminating_gateway(site: Deployment) -> Check:
         service = {"Service": name, "Port": port}
         site.agent(1).put("/v1/catalog/register", {"Node": "outside", "Address": OUTSIDE, "Service": service})
     site.mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": name} for name in names]})
-    # It runs only here, and the other datacenter has the gateways' entries, too.
-    site.mesh.write({"Kind": "service-resolver", "Name": "ledger", "Redirect": {"Datacenter": site.datacenter}})
     site.mesh.allow("web", "ledger")
     site.mesh.gateway("terminating", "exit", services=names)
 
