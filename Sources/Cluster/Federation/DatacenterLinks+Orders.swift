@@ -93,11 +93,21 @@ extension DatacenterLinks {
     }
 
     public func remove(_ name: String, _ store: DocumentStore) async throws(ClusterError) {
+        try await self.takeRestoredLinks()
         try await self.change(store) { membership throws(ClusterError) in try membership.remove(name) }
     }
 
     public func resume(_ name: String, _ store: DocumentStore) async throws(ClusterError) {
+        try await self.takeRestoredLinks()
         try await self.change(store) { membership throws(ClusterError) in try membership.resume(name) }
+    }
+
+    /// The leader does so within a second, but an order may follow a restore at once.
+    private func takeRestoredLinks() async throws(ClusterError) {
+        let state: Registry = try await self.ports.view(.default, timeout: .seconds(10)).registry
+        if state.document(Registry.linksKind, namedExactly: Registry.restoredLinks).value != nil {
+            try await self.record()
+        }
     }
 
     private func own(at addresses: [String]) throws(ClusterError) -> Link {

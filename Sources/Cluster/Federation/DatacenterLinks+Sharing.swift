@@ -236,6 +236,7 @@ extension DatacenterLinks {
         guard try await self.sharing.follower.isKnown(point, over: primary) else {
             throw .refused(.conflict, "\(name) does not have that state: look at the difference again")
         }
+        if !revives { try await self.endTrustAgain(at: primary) }
         let revived: Int = revives ? 0 : try await self.sharing.follower.revokeAgain(at: name, over: primary)
         var store: DocumentStore = store
         store.alongside = try CopyPosition(primary: name, .replacing, point: point).commands()

@@ -14,8 +14,9 @@ extension DatacenterLinks: DatacenterAPI {
     public var unreached: [String] {
         self.contacts.filter { contact in
             let reach: Reachability = contact.reach
-            let state: DatacenterStatus.State = reach.state(at: SystemClock.now())
-            return contact.link.isSuspended || state == .failing || state == .leaderless
+            // A cut link counts as active until its probes time out.
+            let isSilent: Bool = reach.lastContact.map { SystemClock.now().since($0) > .seconds(3) } ?? true
+            return contact.link.isSuspended || isSilent || reach.state(at: SystemClock.now()) != .active
                 || reach.best?.holdsCopy == true
         }.map(\.link.name).sorted()
     }

@@ -148,7 +148,7 @@ public final class DatacenterLinks: Sendable {
     }
 
     /// Stores the far keys, servers and members that have changed, and the links of a restored backup.
-    private func record() async throws(ClusterError) {
+    func record() async throws(ClusterError) {
         guard let known, let registry = self.ports.currentView?.registry, registry.featureLevel >= Registry.linksLevel
         else { return }
         let restored: Document? = registry.document(Registry.linksKind, namedExactly: Registry.restoredLinks).value

@@ -4,6 +4,7 @@ import ClusterAPI
 import FoundationEssentials
 import Logging
 import Protocol
+import Registry
 import Transport
 import Units
 
@@ -44,6 +45,7 @@ public struct LinkDoor: LinkHandler {
             let link = known.membership.links.first(where: { $0.admits(peer) && !$0.isSuspended })
         else { return .failure(.unavailable, "the link has ended") }
         if request.method == LinkMethod.ask.rawValue { return await self.links.serve(request, from: link.name) }
+        if request.method == LinkMethod.endTrust.rawValue { return await self.endTrust(request, for: link.name) }
         if [.view, .dns].contains(LinkMethod(rawValue: request.method)) {
             return await self.catalog.answer(request, from: link.name)
         }
@@ -66,6 +68,26 @@ public struct LinkDoor: LinkHandler {
         return PeerResponse(linkMessage: response)
     }
 
+    private func endTrust(_ request: PeerHTTPRequest, for sender: String) async -> PeerResponse {
+        guard request.body.count <= 128 << 10, let ended: EndedTrust = LinkJSON.value(request.body) else {
+            return .failure(.invalid, "the request is malformed")
+        }
+        do throws(ClusterError) {
+            for name in ended.links(in: try await self.links.read()) {
+                try await self.change(sender, "remove \(name)") { membership throws(ClusterError) in
+                    try membership.remove(name)
+                }
+            }
+            let state: Registry = try await self.links.ports.view(.default, timeout: .seconds(10)).registry
+            var response: PeerResponse = .init(
+                linkMessage: EndedTrust.Response(roots: ended.roots(in: state.authority?.shownRoots)))
+            response.http.status = 200
+            return response
+        } catch {
+            return .failure(error.answer.kind, error.answer.text)
+        }
+    }
+
     private var hasLeader: Bool {
         self.links.ports.currentView.map { $0.knownLeader && $0.lastContact < .seconds(3) } ?? false
     }
@@ -82,7 +104,7 @@ public struct LinkDoor: LinkHandler {
                 try await self.change(link.name, "leave") { membership throws(ClusterError) in
                     try membership.release(peer)
                 }
-            case .probe, .ask, .view, .dns, nil: throw .refused(.denied, "this request needs a link")
+            case .probe, .ask, .endTrust, .view, .dns, nil: throw .refused(.denied, "this request needs a link")
             }
             return PeerResponse(linkMessage: NoContent())
         } catch {

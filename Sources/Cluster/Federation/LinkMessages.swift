@@ -17,6 +17,8 @@ enum LinkMethod: String {
     case leave = "LEAVE"
     /// The target names a `PrimaryService`, which defines the bodies.
     case ask = "ASK"
+    /// `EndedTrust` → `EndedTrust.Response`, before a datacenter accepts the primary's records.
+    case endTrust = "ENDTRUST"
     /// `PeerViewRequest` → `PeerViewAnswer`. The target is the sender's `AccessMode`.
     case view = "VIEW"
     /// `PeerDNSRequest` → a packet

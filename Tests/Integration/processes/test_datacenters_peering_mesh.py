@@ -215,8 +215,8 @@ def test_a_change_of_the_mode_says_beforehand_which_calls_it_cuts(world):
     said = node.serai("config", "write", "-dry-run", "-", stdin=json.dumps(entry))
     assert "ends the calls of web" in said.stderr and "was not written" in said.stdout
     assert node.ask(path).text == before
-    wrong = node.serai("config", "write", "-dry-run", "-", stdin=json.dumps(entry | {"Protocol": "?"}), check=False)
-    assert wrong.returncode == 1 and "Protocol" in wrong.stderr
+    wrong = node.serai("config", "write", "-dry-run", "-", stdin=json.dumps(entry | {"Protokol": "http"}), check=False)
+    assert wrong.returncode == 1 and "Protokol" in wrong.stderr
 
 
 def test_a_deletion_of_the_gateways_mode_names_the_calls_that_it_cuts(world):

@@ -1,4 +1,4 @@
-# takes: 110 s
+# takes: 160 s
 """Repairs in linked datacenters: a forced key rotation, an undone join, lost disks, a recovery and a former primary."""
 
 import urllib.parse
@@ -120,6 +120,17 @@ def test_a_secondary_that_is_rebuilt_from_its_backup_keeps_the_root(strangers, f
     assert not secondary.knows(revoked)
     assert roots(secondary) == roots(primary) == shared
     server.get("/v1/agent/connect/ca/leaf/db", token=token)
+
+
+def test_a_link_can_be_resumed_right_after_the_restore(pair, folder):
+    primary, secondary = pair
+    server = primary.any_server()
+    server.serai("snapshot", "save", folder / "backup")
+    server.wipe()
+    primary.start()
+    assert server.ask("/v1/snapshot", "PUT", (folder / "backup").read_bytes(), timeout=30).ok
+    server.put(f"{OPERATOR}/link/dc2")
+    primary.reaches(secondary)
 
 
 def recover(cluster):
@@ -280,6 +291,42 @@ def test_a_revocation_at_the_old_primary_outlasts_a_promotion(pair):
     old.start()
     accept(first, second)
     assert not any(one.knows(revoked) for one in pair)
+
+
+@pytest.mark.parametrize("cause", ["promotion", "restore"])
+def test_a_removed_datacenter_and_a_distrusted_root_stay_so(pair, folder, cause):
+    first, second = pair
+    eventually(lambda: roots(second) == roots(first))
+    leaked = roots(first)[1]
+    with Datacenter(folder, 3) as third:
+        third.expect(LINK_WARNINGS, "has no link")
+        third.join(first)
+        second.sees(third, "active")
+        first.agent().serai("snapshot", "save", folder / "backup")
+        if cause == "promotion":
+            second.any_server().kill()
+        first.agent().serai("datacenter", "remove", "dc3")
+        first.agent().serai("connect", "ca", "distrust", "-rotate", "-wait=3s", check=False)
+        if cause == "promotion":
+            first.any_server().kill()
+            second.any_server().start()
+            eventually(lambda: second.agent().serai("datacenter", "promote", "-force", check=False).returncode == 0)
+            first.any_server().start()
+            primary, secondary = second, first
+        else:
+            eventually(lambda: leaked not in roots(second)[2] and "dc3" not in second.links())
+            first.agent().serai("snapshot", "restore", folder / "backup")
+            primary, secondary = first, second
+        secondary.copy_is("held")
+        secondary.reaches(primary)
+        refused = secondary.agent().serai("datacenter", "accept", check=False)
+        assert refused.returncode == 1 and f"{leaked}, which was distrusted here" in refused.stderr, refused
+        assert leaked not in roots(secondary)[2]
+        assert cause == "restore" or "dc3" not in primary.links()
+        primary.agent().serai("connect", "ca", "distrust", "-rotate", "-wait=0s", check=False)
+        accept(secondary, primary)
+        eventually(lambda: roots(secondary) == roots(primary))
+        assert leaked not in roots(primary)[2]
 
 
 def test_a_link_works_through_one_tcp_load_balancer_for_each_site(strangers):

@@ -49,7 +49,8 @@ def test_without_access_control_proxies_keep_their_entries(folder, envoy, ending
         agent, server = cluster.agent(), cluster.servers[0]
         mesh.service("api", cluster.agent(2))
         web, guest = (mesh.service(name, agent, upstreams=["api"]) for name in ("web", "guest"))
-        deny = {"Kind": "service-intentions", "Name": "api", "Sources": [{"Name": "guest", "Action": "deny"}]}
+        sources = [{"Name": "web", "Action": "allow"}, {"Name": "guest", "Action": "deny"}]
+        deny = {"Kind": "service-intentions", "Name": "api", "Sources": sources}
         mesh.write(deny)
         web.reaches("api")
         eventually(lambda: not guest.call("api", timeout=2).ok)

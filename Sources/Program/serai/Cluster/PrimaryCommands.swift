@@ -12,13 +12,14 @@ struct DatacenterAccept: AsyncParsableCommand {
             shows the tokens, policies, roles and config entries that would come and go, and then lets the copy go on. A former \
             primary becomes a secondary with it. At a terminal, it asks first. It needs operator:write and acl:write.
 
-            Tokens that were revoked here stay so: the primary deletes them first.
+            Tokens that were revoked here stay so: the primary deletes them first. It also removes the datacenters that were \
+            removed here. The command refuses while the primary has a root that was distrusted here.
 
             Exit status: 0 when the copy is complete, 2 if it is still under way, 1 for an error.
             """)
     @Flag(name: .customLong("dry-run"), help: "Only show the difference.") var isDry: Bool = false
     @Flag(name: .customLong("force"), help: "Don't ask for confirmation.") var isAgreed: Bool = false
-    @Flag(name: .customLong("revive-tokens"), help: "Let tokens work again that were revoked here.")
+    @Flag(name: .customLong("revive-tokens"), help: "Let tokens, roots and datacenters return that were revoked here.")
     var revives: Bool = false
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
