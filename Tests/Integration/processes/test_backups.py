@@ -26,6 +26,19 @@ def reload(cluster, config):
         server.reload()
 
 
+def test_a_backup_goes_to_standard_output(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 1)) as cluster:
+        agent = cluster.agent()
+        agent.put("/v1/kv/kept", "x")
+        script = f'cd "{folder}" && "$0" snapshot save - >piped.snap && ! "$0" snapshot save - >/dev/full'
+        done = run("bash", "-c", script, SERAI, env=agent.environment())
+        assert "Saved and verified" in done.stderr and "No space left" in done.stderr
+        assert not (folder / "-").exists()
+        agent.delete("/v1/kv/kept")
+        agent.serai("snapshot", "restore", folder / "piped.snap")
+        assert agent.serai("kv", "get", "kept").stdout.strip() == "x"
+
+
 def test_a_cluster_makes_one_backup_for_each_interval_whoever_leads(folder):
     store = folder / "store"
     with configure(Cluster(folder, PRODUCTION.sized(3, 1)), into(store, "1h")) as cluster:

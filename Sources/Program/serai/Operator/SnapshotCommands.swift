@@ -81,19 +81,46 @@ struct SnapshotSave: AsyncParsableCommand {
         name: .customLong("append-filename"),
         help: .init("Add these to the file name: version,dc,node,status.", valueName: "list"))
     var parts = ""
-    @Argument(help: "The file to write.") var files: [String] = []
+    @Argument(help: "The file to write; - is standard output.") var files: [String] = []
 
     func run() async throws {
         var path = try SnapshotFile.one(self.files)
         let client = try self.api.client()
+        let isPiped: Bool = path == "-"
+        if isPiped { path = try self.pipedFile() }
+        defer { if isPiped { unlink(path) } }
         if !self.parts.isEmpty { path = try await self.named(path, client) }
         // A snapshot's headers don't say whether there is a leader. Those of a small read do, and cause the warning.
         if client.stale { _ = try? await client.send(.GET, "/v1/catalog/service/consul") }
         let response = try await client.stream("/v1/snapshot", timeout: .minutes(10), failing: "Error saving snapshot")
         let index = response.headers.first(name: "X-Consul-Index") ?? "unknown"
         try await self.write(response, to: path)
-        if self.api.format == .json { return Output.line(try JSONText.of(["File": path, "Index": index])) }
-        Output.line("Saved and verified snapshot to index \(index)")
+        let report: String =
+            self.api.format == .json
+            ? try JSONText.of(["File": isPiped ? "-" : path, "Index": index])
+            : "Saved and verified snapshot to index \(index)"
+        guard isPiped else { return Output.line(report) }
+        let file = try OpenFile(reading: path)
+        // A reader that goes away may end the process.
+        unlink(path)
+        while case let piece = try file.read(upTo: 1 << 20), !piece.isEmpty {
+            if let code: Int32 = OpenFile.write(piece, to: STDOUT_FILENO) {
+                throw CommandFailure(
+                    "Error writing the snapshot to standard output: \(String(cString: strerror(code)))")
+            }
+        }
+        Output.error(report)
+    }
+
+    /// Standard output gets the snapshot only after it was verified in this file.
+    private func pipedFile() throws -> String {
+        guard self.parts.isEmpty else { throw CommandFailure("Error! -append-filename needs a file, not -") }
+        guard isatty(STDOUT_FILENO) == 0 else {
+            throw CommandFailure(
+                "Error! A terminal would damage the snapshot. Redirect standard output, and use kubectl exec without -t"
+            )
+        }
+        return FileManager.default.temporaryDirectory.appendingPathComponent("serai-backup-" + UUID().uuidString).path
     }
 
     /// With `-append-filename=dc,node`, `backup.snap` becomes `backup-dc1-n1.snap`.
