@@ -65,6 +65,9 @@ public final class Sidecar: Sendable {
             port: SidecarPlan.statusPort, limits: limits, logger: self.logger, handler: { await self.answer($0) })
         let result: Result<Void, any Error>? = await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await status.run() }
+            if let metrics = self.pod.plan.metrics {
+                group.addTask { try await PodMetrics(metrics, logger: self.logger).serve() }
+            }
             group.addTask { try await self.stayRegistered() }
             group.addTask { try await self.superviseEnvoy() }
             group.addTask { try await Self.collectOrphans() }

@@ -178,3 +178,35 @@ def test_the_author_of_each_workload_is_warned_of_wrong_annotations(vm, kind):
     assert "servise-tags" in warnings([("connect-inject", "true"), ("servise-tags", "a")])
     if kind != "pods":
         assert "connect-service-port" in warnings([("connect-inject", "true"), ("connect-service-port", "none")])
+
+
+def test_a_sidecar_gets_limits_only_where_a_quota_demands_them(vm):
+    def limits():
+        answer = app.dry_run()
+        if answer.status != 201:
+            return answer
+        return [one["resources"].get("limits") for one in answer.json()["spec"]["initContainers"]]
+
+    app = App("web", "other")
+    app.container["resources"] = {"limits": {"memory": "32Mi"}}
+    assert limits() == [None, None]
+    kube.create("resourcequotas", "other", "memory", spec={"hard": {"limits.memory": "8Gi"}})
+    eventually(limits, lambda found: found == [{"memory": "256Mi"}] * 2, seconds=15)
+    app.start().pod()
+    usual = {"type": "Container", "default": {"memory": "128Mi"}, "max": {"memory": "128Mi"}}
+    kube.create("limitranges", "other", "usual", spec={"limits": [usual]})
+    eventually(limits, lambda found: found == [{"memory": "128Mi"}] * 2, seconds=15)
+
+
+def test_prometheus_reads_the_metrics_of_envoy_and_the_application_and_nothing_else(vm):
+    api = App("api", enable_metrics="true", enable_metrics_merging="true").start()
+    broken = App("broken", enable_metrics="true", enable_metrics_merging="true", service_metrics_port=1).start()
+    prometheus = App("prometheus", meshed=False).start().pod()
+    for app, series in ((api, "application_up 1"), (broken, "consul_merged_service_metrics_success 0")):
+        pod = app.pod()
+        notes = kube.call(pod.path)["metadata"]["annotations"]
+        assert notes["prometheus.io/scrape"] == "true"
+        base = f"http://{pod.address}:{notes['prometheus.io/port']}"
+        lines = prometheus.call(base + notes["prometheus.io/path"]).text.splitlines()
+        assert series in lines and any(line.startswith("envoy_server_live") for line in lines), lines[-9:]
+        assert not any(prometheus.call(url).ok for url in (f"{base}/who", f"http://{pod.address}:8080/metrics"))

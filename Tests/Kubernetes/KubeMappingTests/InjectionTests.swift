@@ -22,6 +22,7 @@ import Units
         ("service-tags", ["a, $(HOME)"]), ("service-meta-k", ["$$", "\\$"]), ("transparent-proxy", ["true", "false"]),
         ("transparent-proxy-exclude-outbound-cidrs", ["10.0.0.0/8, ::1"]), ("transparent-proxy-exclude-uids", ["0"]),
         ("sidecar-proxy-cpu-limit", ["10m", "0"]), ("sidecar-proxy-memory-request", ["1.5Gi", "1e6"]),
+        ("enable-metrics", ["true", "false"]),
     ]
 
     private func settings(image: String = "serai") -> InjectionSettings {
@@ -68,6 +69,18 @@ import Units
         let text: String = pod["spec"]["initContainers"].elements[1]["env"].elements[0]["value"].text ?? ""
         #expect(!text.contains("$"))
         return try SidecarPlan(text: text)
+    }
+
+    @Test func aContainerThatALaterWebhookPutsFirstDoesNotGiveTheServiceItsPort() throws {
+        let first = try self.admitted(self.pod([:]))
+        let other = try JSONValue.parse(#"{"name": "other", "ports": [{"containerPort": 7}]}"#)
+        let spec = Manifest.setting(
+            "containers", to: .array([other] + first["spec"]["containers"].elements), in: first["spec"])
+        let second = try self.admitted(Manifest.setting("spec", to: spec, in: first))
+        #expect(try self.plan(second).port == 8080)
+        let evictable = second["metadata"]["annotations"][
+            "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"]
+        #expect(evictable.text == "serai-run")
     }
 
     private func annotations(_ random: inout SeededGenerator) -> [String: String] {
@@ -121,10 +134,20 @@ import Units
 
     @Test func aJobNeedsNoPortAndAnUnsupportedAnnotationWarns() throws {
         let spec: JSONValue = try JSONValue.parse(#"{"serviceAccountName": "web", "containers": [{"name": "job"}]}"#)
-        let job: JSONValue = try self.pod(["enable-metrics": "true"], spec: spec)
+        let job: JSONValue = try self.pod(["envoy-extra-args": "-l debug"], spec: spec)
         #expect(try self.plan(self.admitted(job)).port == 0)
         let warnings: [String] = self.response(job)["warnings"].elements.compactMap(\.text)
-        #expect(warnings == ["consul.hashicorp.com/enable-metrics is not supported, and has no effect"])
+        #expect(warnings == ["consul.hashicorp.com/envoy-extra-args is not supported, and has no effect"])
+    }
+
+    @Test(arguments: [
+        ["prometheus-scrape-port": "http"], ["prometheus-scrape-port": "19000"], ["prometheus-scrape-path": "a b"],
+        ["service-metrics-port": "19000"], ["service-metrics-port": "20200"], ["enable-metrics": "yes"],
+    ])
+    func aWrongSettingOfMetricsOpensNothingAndWarns(wrong: [String: String]) throws {
+        let pod = try self.pod(["enable-metrics": "true", "enable-metrics-merging": "true"].merging(wrong) { $1 })
+        #expect(try self.plan(self.admitted(pod)).metrics == nil)
+        #expect(self.response(pod)["warnings"].elements.contains { $0.text?.contains("serves no metrics") == true })
     }
 
     @Test func aRefusalNamesItsCause() throws {

@@ -2,6 +2,7 @@ import JSON
 import KubeClient
 import KubeMapping
 import Logging
+import NIOCore
 import Units
 import WebServer
 
@@ -30,6 +31,7 @@ public struct Webhook: Sendable {
     private let trust: WebhookTrust
     private let copies: AuthorityCopies
     private let missed: MissedPods
+    private let kube: KubeClient
     private let logger: Logger
 
     public init(_ settings: Settings, kube: KubeClient, logger: Logger) {
@@ -38,6 +40,7 @@ public struct Webhook: Sendable {
         self.trust = WebhookTrust(namespace: settings.namespace, lifetime: lifetime, kube: kube, logger: logger)
         self.copies = AuthorityCopies(settings: settings, kube: kube, logger: logger)
         self.missed = MissedPods(kube: kube, logger: logger)
+        self.kube = kube
         self.logger = logger
     }
 
@@ -78,6 +81,15 @@ public struct Webhook: Sendable {
         guard var review = PodReview(body, settings: self.settings.injection) else {
             return WebServer.Response(status: 400, text: "the body must be an AdmissionReview")
         }
+        if case .injected = review.verdict, review.hasLimits {
+            do {
+                var injection: InjectionSettings = self.settings.injection
+                injection.demandedLimits = try await self.demandedLimits(in: review.namespace)
+                if !injection.demandedLimits.isEmpty { review = PodReview(body, settings: injection) ?? review }
+            } catch {
+                review.warnings.insert("the sidecar may lack the limits that a quota demands: \(error)", at: 0)
+            }
+        }
         if case .injected = review.verdict, !review.isDryRun {
             do {
                 let authority: String = try await self.copies.read()
@@ -89,5 +101,14 @@ public struct Webhook: Sendable {
             }
         }
         return WebServer.Response(json: review.answer.encoded())
+    }
+
+    /// Takes at most four seconds, because an admission waits for it.
+    private func demandedLimits(in namespace: String) async throws -> Set<String> {
+        let base: String = "/api/v1/namespaces/\(PercentEncoding.of(namespace))"
+        let quotas: JSONValue = try await self.kube.get(base + "/resourcequotas", timeout: .seconds(2)) ?? .null
+        if quotas["items"].elements.isEmpty { return [] }
+        let ranges: JSONValue = try await self.kube.get(base + "/limitranges", timeout: .seconds(2)) ?? .null
+        return PodReview.demandedLimits(quotas: quotas, ranges: ranges)
     }
 }

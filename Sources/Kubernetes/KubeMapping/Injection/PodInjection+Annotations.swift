@@ -11,6 +11,7 @@ extension PodInjection {
         "transparent-proxy-exclude-inbound-ports", "transparent-proxy-exclude-outbound-ports",
         "transparent-proxy-exclude-outbound-cidrs", "transparent-proxy-exclude-uids", "sidecar-proxy-cpu-request",
         "sidecar-proxy-cpu-limit", "sidecar-proxy-memory-request", "sidecar-proxy-memory-limit",
+        "enable-metrics",
     ]
 
     func flag(_ name: String) throws(PodRefusal) -> Bool? {
@@ -24,7 +25,10 @@ extension PodInjection {
     mutating func readAnnotations() throws(PodRefusal) {
         self.plan.isTransparent = try self.flag("transparent-proxy") ?? self.settings.isTransparent
         for name: String in self.meta.annotations.keys.sorted() where !name.hasPrefix(Annotation.metaPrefix) {
-            if !Self.supported.contains(name) {
+            if Self.metricsAnnotations.contains(name) {
+                if Annotation.flag(self.meta.annotations["enable-metrics"] ?? "") == true { continue }
+                self.warnings.append("\(Annotation.prefix)\(name) has no effect without enable-metrics")
+            } else if !Self.supported.contains(name) {
                 self.warnings.append("\(Annotation.prefix)\(name) is not supported, and has no effect")
             } else if name.hasPrefix(Self.exclusion), !self.plan.isTransparent {
                 self.warnings.append("\(Annotation.prefix)\(name) has no effect without transparent mode")
@@ -35,6 +39,8 @@ extension PodInjection {
         try self.readUpstreams()
         try self.readPort()
         try self.readExclusions()
+        // A pod can do without its metrics, and earlier versions have admitted it.
+        do { try self.readMetrics() } catch { self.warnings.append("the pod serves no metrics: \(error.text)") }
     }
 
     private func items(_ name: String) throws(PodRefusal) -> [String] {
@@ -91,7 +97,7 @@ extension PodInjection {
         return [SidecarPlan.inboundPort, SidecarPlan.statusPort, SidecarPlan.adminPort].contains(port)
     }
 
-    private func resolve(_ text: String, in annotation: String) throws(PodRefusal) -> Int {
+    func resolve(_ text: String, in annotation: String) throws(PodRefusal) -> Int {
         guard let port: Int = Manifest.port(text, among: self.ports) else {
             throw PodRefusal(
                 annotation: annotation, text, "must be a port from 1 to 65535, or the name of a TCP port of the pod")
@@ -99,7 +105,7 @@ extension PodInjection {
         return port
     }
 
-    private static func numbers(_ ports: [JSONValue]) -> [Int] {
+    static func numbers(_ ports: [JSONValue]) -> [Int] {
         ports.compactMap { Manifest.int($0["containerPort"]) }
     }
 
@@ -110,7 +116,11 @@ extension PodInjection {
         let name: String = "connect-service-port"
         let taken: [Int] = self.plan.upstreams.map(\.port)
         guard let text: String = self.meta.annotations[name] else {
-            let declared: [Int] = Self.numbers(Manifest.tcpPorts(self.containers.first ?? .null))
+            var declared: [Int] = Self.numbers(Manifest.tcpPorts(self.containers.first ?? .null))
+            // A later webhook may have put its own container first.
+            if let earlier: Int = self.earlierPlan?.port, Self.numbers(self.ports).contains(earlier) {
+                declared.insert(earlier, at: 0)
+            }
             self.plan.port = declared.first { !taken.contains($0) } ?? 0
             return
         }
@@ -218,15 +228,20 @@ extension PodInjection {
     func resources() throws(PodRefusal) -> JSONValue {
         var requests: [String: String] = [:]
         var limits: [String: String] = [:]
-        let defaults: [(String, String)] = [("cpu", "50m"), ("memory", "64Mi")]
-        for (resource, usual) in defaults {
+        let defaults: [(String, String, String)] = [("cpu", "50m", "500m"), ("memory", "64Mi", "256Mi")]
+        for (resource, usual, bound) in defaults {
             let requestName: String = "sidecar-proxy-\(resource)-request"
             let limitName: String = "sidecar-proxy-\(resource)-limit"
             let wanted: String? = self.meta.annotations[requestName]
             // A default could exceed the resources of the whole pod.
             let request: String = wanted ?? (self.spec["resources"].fields.isEmpty ? usual : "0")
-            let limit: String = self.meta.annotations[limitName] ?? "0"
             let least: Double = try Self.quantity(request, in: requestName)
+            var limit: String = self.meta.annotations[limitName] ?? "0"
+            if self.meta.annotations[limitName] == nil, self.settings.demandedLimits.contains(resource),
+                self.spec["resources"].fields.isEmpty
+            {
+                limit = least > (try Self.quantity(bound, in: limitName)) ? request : bound
+            }
             let most: Double = try Self.quantity(limit, in: limitName)
             let exceeds: Bool = most > 0 && least > most
             if exceeds, wanted != nil {

@@ -25,6 +25,14 @@ extension PodInjection {
         ]
     }
 
+    /// The cluster autoscaler keeps the node of a pod with an `emptyDir`, unless this annotation names the volume.
+    static func allowingEviction(_ annotations: JSONValue) -> JSONValue {
+        let name: String = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
+        let volumes: [String] = Annotation.list(annotations[name].text ?? "")
+        if volumes.contains(Self.runVolume) { return annotations }
+        return Manifest.setting(name, to: .string((volumes + [Self.runVolume]).joined(separator: ",")), in: annotations)
+    }
+
     func addedContainers() throws(PodRefusal) -> [JSONValue] {
         let run = JSONValue(texts: ["name": Self.runVolume, "mountPath": SidecarPlan.folder])
         let login = JSONValue([

@@ -72,8 +72,9 @@ struct PodInjection {
         }
         if !secrets.isEmpty { patch += self.set("spec", "imagePullSecrets", to: .array(secrets)) }
         for name: String in ["annotations", "labels"] {
-            let marked: JSONValue = Manifest.setting(
+            var marked: JSONValue = Manifest.setting(
                 PodInstance.injectedLabel, to: .string("injected"), in: self.pod["metadata"][name])
+            if name == "annotations" { marked = self.announcingMetrics(Self.allowingEviction(marked)) }
             patch += self.set("metadata", name, to: marked)
         }
         return patch

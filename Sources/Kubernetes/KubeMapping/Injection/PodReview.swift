@@ -11,6 +11,8 @@ public struct InjectionSettings: Sendable {
     public var grants: NameGrants
     /// The mode of a pod without the annotation `transparent-proxy`.
     public var isTransparent: Bool
+    /// The resources for which the pod's namespace refuses containers without a limit.
+    public var demandedLimits: Set<String> = []
 
     /// Sidecars mount this ConfigMap of their own namespace.
     public static let caConfigMap: String = "serai-ca"
@@ -45,6 +47,8 @@ public struct PodReview: Sendable {
     public let isDryRun: Bool
     public private(set) var verdict: Verdict = .untouched
     public var warnings: [String] = []
+    /// False if the pod sets no limit. A quota on limits would then refuse it without its sidecar, too.
+    public private(set) var hasLimits: Bool = false
 
     /// Nil if the bytes are not a review.
     public init?(_ bytes: [UInt8], settings: InjectionSettings) {
@@ -60,7 +64,18 @@ public struct PodReview: Sendable {
             self.advise(on: object, kind == "CronJob" ? object["spec"]["jobTemplate"] : object, settings)
             return
         }
+        self.hasLimits = object["spec"]["containers"].elements.contains { !$0["resources"]["limits"].fields.isEmpty }
         if request["operation"].text == "CREATE" { self.judge(object, settings) }
+    }
+
+    /// The resources whose limit a quota counts, and for which no LimitRange has a default. Takes the lists of a namespace.
+    public static func demandedLimits(quotas: JSONValue, ranges: JSONValue) -> Set<String> {
+        let defaults: [JSONValue] = ranges["items"].elements.flatMap { $0["spec"]["limits"].elements }
+        let resources: Set<String> = ["cpu", "memory"]
+        return resources.filter { (resource: String) -> Bool in
+            quotas["items"].elements.contains { !$0["spec"]["hard"]["limits." + resource].isNull }
+                && defaults.allSatisfy { $0["default"][resource].isNull }
+        }
     }
 
     /// True if a pod that has not ended asks for a sidecar, and has none.

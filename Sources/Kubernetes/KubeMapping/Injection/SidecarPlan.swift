@@ -72,6 +72,17 @@ public struct SidecarPlan: Sendable, Equatable {
         }
     }
 
+    /// What the sidecar serves to Prometheus, around the mesh.
+    public struct Metrics: Sendable, Equatable {
+        public var port: Int = 20200
+        public var path: String = "/metrics"
+        /// 0 leaves the application's metrics out.
+        public var applicationPort: Int = 0
+        public var applicationPath: String = "/metrics"
+
+        public init() {}
+    }
+
     public var service: String
     /// `HOST` or `HOST:PORT` of the agent's HTTPS API.
     public var agent: String
@@ -89,6 +100,7 @@ public struct SidecarPlan: Sendable, Equatable {
     public var excludedOutboundPorts: [Int] = []
     public var excludedOutboundCIDRs: [String] = []
     public var excludedUIDs: [Int] = []
+    public var metrics: Metrics?
 
     public init(service: String, agent: String, authMethod: String) {
         self.service = service
@@ -100,7 +112,7 @@ public struct SidecarPlan: Sendable, Equatable {
 extension SidecarPlan {
     /// JSON without a `$`, because the kubelet expands `$(NAME)` and `$$` in a variable's value.
     public var text: String {
-        let fields: [String: JSONValue] = [
+        var fields: [String: JSONValue] = [
             "service": .string(self.service), "agent": .string(self.agent), "authMethod": .string(self.authMethod),
             "port": JSONValue(integer: self.port), "tags": Manifest.texts(self.tags),
             "meta": JSONValue(texts: self.meta),
@@ -111,6 +123,7 @@ extension SidecarPlan {
             "excludedOutboundCIDRs": Manifest.texts(self.excludedOutboundCIDRs),
             "excludedUIDs": .array(self.excludedUIDs.map(JSONValue.init(integer:))),
         ]
+        fields["metrics"] = self.metrics?.json
         var bytes: [UInt8] = []
         for byte: UInt8 in JSONValue(fields).encoded() {
             if byte == UInt8(ascii: "$") { bytes.append(contentsOf: "\\u0024".utf8) } else { bytes.append(byte) }
@@ -134,6 +147,25 @@ extension SidecarPlan {
         self.excludedOutboundPorts = json["excludedOutboundPorts"].elements.compactMap(Manifest.int)
         self.excludedOutboundCIDRs = json["excludedOutboundCIDRs"].elements.compactMap(\.text)
         self.excludedUIDs = json["excludedUIDs"].elements.compactMap(Manifest.int)
+        if !json["metrics"].isNull { self.metrics = Metrics(json: json["metrics"]) }
+    }
+}
+
+extension SidecarPlan.Metrics {
+    fileprivate var json: JSONValue {
+        JSONValue([
+            "port": JSONValue(integer: self.port), "path": .string(self.path),
+            "applicationPort": JSONValue(integer: self.applicationPort),
+            "applicationPath": .string(self.applicationPath),
+        ])
+    }
+
+    fileprivate init(json: JSONValue) {
+        self.init()
+        self.port = Manifest.int(json["port"]) ?? self.port
+        self.path = json["path"].text ?? self.path
+        self.applicationPort = Manifest.int(json["applicationPort"]) ?? 0
+        self.applicationPath = json["applicationPath"].text ?? self.applicationPath
     }
 }
 
