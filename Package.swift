@@ -89,7 +89,8 @@ let modules: [Module] = [
         path: "Operations/Diagnosis",
         imports: ["Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy"],
         testImports: ["Protocol", "HCL"], optimized: false),
-    Module(path: "Kubernetes/KubeMapping", imports: ["JSON", "Units"], optimized: false),
+    Module(path: "Mesh/MeshAddresses", tested: false),
+    Module(path: "Kubernetes/KubeMapping", imports: ["JSON", "MeshAddresses", "Units"], optimized: false),
     Module(path: "Cluster/Dialing", imports: ["Units"]),
     // I/O
     Module(path: "System/Files", imports: ["Units"], products: [swiftSystem]),
@@ -131,7 +132,9 @@ let modules: [Module] = [
         testImports: ["Cryptography"], testProducts: [nioHTTP1], optimized: false),
     Module(
         path: "Access/IdentityProviders",
-        imports: ["Cryptography", "Units", "JSON", "AccessPolicy", "Certificates", "WebClient", "Gzip", "Sockets"],
+        imports: [
+            "Cryptography", "Units", "JSON", "AccessPolicy", "Certificates", "WebClient", "Gzip", "Sockets", "Files",
+        ],
         products: [nioCore, nioPosix, nioSSL, logging],
         testImports: ["Processes"]),
     Module(
@@ -271,7 +274,7 @@ let modules: [Module] = [
         imports: [
             "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
             "CatalogFilters", "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA",
-            "LocalAgent", "Files", "Transport",
+            "LocalAgent", "Files", "Transport", "MeshAddresses",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testImports: ["HCL"]),
@@ -311,7 +314,10 @@ let modules: [Module] = [
         ], products: [nioCore], optimized: false),
     Module(
         path: "Kubernetes/KubeNode",
-        imports: ["ClusterAPI", "Files", "JSON", "KubeClient", "KubeMapping", "LocalAgent", "Protocol", "Units"],
+        imports: [
+            "ClusterAPI", "Files", "JSON", "KubeClient", "KubeMapping", "LocalAgent", "MeshAddresses", "Protocol",
+            "Units",
+        ],
         products: [nioCore, nioPosix, logging], tested: false, optimized: false),
     // front ends
     Module(path: "FrontEnds/WebUI", tested: false, kind: .c),

@@ -25,12 +25,19 @@ public struct KubeService: KubeObject {
     /// The addresses or host names of the load balancer.
     public var ingress: [String]
     public var ports: [Port]
+    var selector: [String: String]
+    var hasAffinity: Bool
+    /// True if calls stay on the caller's node.
+    var isLocal: Bool
 
     public init(_ json: JSONValue) {
         let spec: JSONValue = json["spec"]
         self.meta = ObjectMeta(of: json)
         self.kind = spec["type"].text.flatMap(Kind.init(rawValue:)) ?? .clusterIP
         self.clusterIPs = spec["clusterIPs"].elements.compactMap(\.text).filter { $0 != "None" }
+        self.selector = spec["selector"].texts
+        self.hasAffinity = spec["sessionAffinity"].text == "ClientIP"
+        self.isLocal = spec["internalTrafficPolicy"].text == "Local"
         self.externalIPs = spec["externalIPs"].elements.compactMap(\.text)
         self.ingress = json["status"]["loadBalancer"]["ingress"].elements.compactMap {
             $0["ip"].text ?? $0["hostname"].text

@@ -1,55 +1,54 @@
-import Files
-import FoundationEssentials
 import KubeClient
 import KubeMapping
 import Logging
-import NIOPosix
+import MeshAddresses
 
-/// Follows the cluster IPs that lead into the mesh. A file keeps them for the next start, so that proxies don't lose them
-/// until the API server has answered.
+/// The shell of `ClusterAddresses`. It follows the Services, their endpoints and the meshed pods of the whole Kubernetes.
 public actor ClusterAddressWatcher {
-    private var grants: NameGrants?
-    private var isListed: Bool = false
+    private enum Source: CaseIterable { case services, slices, pods }
+
+    /// The saved addresses may be outdated. So proxies get them only if the API server is silent for this time after the start.
+    private static let patience: Duration = .seconds(5)
+
     private let kube: KubeClient
-    private let path: String
+    private let directory: String
     private let logger: Logger
-    private let publish: @Sendable ([ClusterAddress]) async -> Void
-    /// By the key of their Service.
-    private var addresses: [String: [ClusterAddress]] = [:]
-    private var published: [ClusterAddress] = []
+    private let publish: @Sendable (AddressTable?) async -> Void
+    private var core: ClusterAddresses
+    private var grants: NameGrants?
+    /// Nothing changes while a source is not current. A new pod could count as one without a sidecar.
+    private var incomplete: Set<Source> = Set(Source.allCases)
+    private var saved: SavedAddresses?
+    private var published: SavedAddresses?
+    private var isLate: Bool = false
     private let changes: (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =
         AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
-    /// - Parameter publish: gets all addresses after a change.
+    /// - Parameter publish: gets all addresses after a change, and nil while they are unknown.
     public init(
-        kube: KubeClient, dataDirectory: String, logger: Logger,
-        publish: @escaping @Sendable ([ClusterAddress]) async -> Void
+        nodeName: String, kube: KubeClient, dataDirectory: String, logger: Logger,
+        publish: @escaping @Sendable (AddressTable?) async -> Void
     ) {
+        self.core = ClusterAddresses(node: nodeName)
         self.kube = kube
-        self.path = dataDirectory + "/cluster-ips.json"
+        self.directory = dataDirectory
         self.logger = logger
         self.publish = publish
     }
 
-    /// Publishes the addresses of the last run. Call this before `run`.
-    public func restore() async {
-        let path: String = self.path
+    /// Call this before proxies can connect, and before `run`.
+    public func prepare() async {
+        await self.publish(nil)
         do {
-            let bytes: [UInt8]? = try await NIOThreadPool.singleton.runIfActive { () throws -> [UInt8]? in
-                guard FileManager.default.fileExists(atPath: path) else { return nil }
-                return try OpenFile(reading: path).readToEnd(atMost: 64 << 20)
-            }
-            guard let bytes else { return }
-            self.published = try JSONDecoder().decode([ClusterAddress].self, from: Data(bytes))
-            await self.publish(self.published)
+            self.saved = try await SavedAddresses.read(from: self.directory)
+            self.core.memories = self.saved?.memories ?? [:]
         } catch {
             self.logger.warning(
-                "can't read the saved cluster IPs; proxies lack them until the API server responds",
-                metadata: ["file": "\(path)", "reason": "\(error)"])
+                "can't read the saved addresses of Services",
+                metadata: ["directory": "\(self.directory)", "reason": "\(error)"])
         }
     }
 
-    /// The saved addresses stay until this is called and the API server has answered.
     public func use(_ grants: NameGrants) {
         self.grants = grants
         self.changes.continuation.yield()
@@ -57,58 +56,106 @@ public actor ClusterAddressWatcher {
 
     /// Runs until it is cancelled.
     public nonisolated func run() async {
+        let (kube, logger): (KubeClient, Logger) = (self.kube, self.logger)
         await withDiscardingTaskGroup { group in
-            group.addTask { await self.publishChanges() }
-            await self.kube.follow(KubeService.self, at: "/api/v1/services", logger: self.logger) {
-                await self.receive($0)
+            group.addTask {
+                await kube.follow(KubeService.self, at: "/api/v1/services", logger: logger) {
+                    await self.take(service: $0)
+                }
             }
+            group.addTask {
+                await kube.follow(
+                    EndpointSlice.self, at: "/apis/discovery.k8s.io/v1/endpointslices",
+                    labels: EndpointSlice.serviceLabel, logger: logger
+                ) { await self.take(slice: $0) }
+            }
+            group.addTask {
+                await kube.follow(
+                    InjectedPod.self, at: "/api/v1/pods", labels: PodInstance.injectedSelector, logger: logger
+                ) { await self.take(pod: $0) }
+            }
+            group.addTask { await self.saveChanges() }
+            await self.publishChanges()
         }
     }
 
-    private func receive(_ change: KubeChange<KubeService>) {
+    private func take(service change: KubeChange<KubeService>) {
+        change.apply(to: &self.core.services)
+        self.note(change, of: .services)
+    }
+
+    private func take(slice change: KubeChange<EndpointSlice>) {
+        change.apply(to: &self.core.slices)
+        self.note(change, of: .slices)
+    }
+
+    private func take(pod change: KubeChange<InjectedPod>) {
         switch change {
-        case .listed(let services):
-            (self.addresses, self.isListed) = ([:], true)
-            for service in services { self.note(service) }
-        case .changed(let service): self.note(service)
-        case .deleted(let service): self.addresses[service.meta.key] = nil
-        case .lost: return
+        case .listed(let all): self.core.list(pods: all)
+        case .changed(let one): self.core.set(pod: one, exists: true)
+        case .deleted(let one): self.core.set(pod: one, exists: false)
+        case .lost: break
         }
+        self.note(change, of: .pods)
+    }
+
+    private func note<Object: KubeObject>(_ change: KubeChange<Object>, of source: Source) {
+        if case .listed = change { self.incomplete.remove(source) }
+        if case .lost = change { self.incomplete.insert(source) }
         self.changes.continuation.yield()
     }
 
-    private func note(_ service: KubeService) {
-        let found: [ClusterAddress] = ClusterAddress.all(of: service)
-        self.addresses[service.meta.key] = found.isEmpty ? nil : found
-    }
-
     private func publishChanges() async {
-        var outage = Outage("saving the cluster IPs", logger: self.logger)
-        var saved: [ClusterAddress]?
         for await _ in self.changes.stream {
-            guard self.isListed, let grants = self.grants else { continue }
-            let all: [ClusterAddress] = self.addresses.sorted { $0.key < $1.key }.flatMap { $0.value }
-                .filter { $0.isAllowed(by: grants) }
-            if all != self.published {
-                self.published = all
-                await self.publish(all)
+            let began: ContinuousClock.Instant = .now
+            var next: SavedAddresses? = self.published ?? (self.isLate ? self.saved : nil)
+            if self.incomplete.isEmpty, let grants = self.grants {
+                let table: AddressTable = self.core.table(grants: grants)
+                next = SavedAddresses(table: table, memories: self.core.memories)
             }
-            do {
-                if all != saved { try await self.save(all) }
-                saved = all
-                outage.end()
-            } catch {
-                outage.note(error)
-                self.changes.continuation.yield()
-            }
-            // Each change makes the agent look at all transparent proxies.
-            do { try await Task.sleep(for: .milliseconds(500)) } catch { return }
+            let isNew: Bool = next?.table != self.published?.table
+            self.published = next
+            if isNew { await self.publish(next?.table) }
+            // Each pass looks at all endpoints and all proxies. It may take a tenth of the time.
+            let pause: Duration = min(max(began.duration(to: .now) * 9, .milliseconds(100)), .seconds(1))
+            do { try await Task.sleep(for: pause) } catch { return }
         }
     }
 
-    private func save(_ addresses: [ClusterAddress]) async throws {
-        let path: String = self.path
-        let bytes: [UInt8] = Array(try JSONEncoder().encode(addresses))
-        try await NIOThreadPool.singleton.runIfActive { try OpenFile.replace(path, by: bytes, via: path + ".new") }
+    private func saveChanges() async {
+        do { try await Task.sleep(for: Self.patience) } catch { return }
+        self.isLate = true
+        self.changes.continuation.yield()
+        if self.published == nil, self.saved == nil {
+            self.logger.warning("sidecars get no changes until the API server has listed Services, endpoints and pods")
+        }
+        var outage = Outage("saving the addresses of Services", logger: self.logger)
+        var isRunning: Bool = true
+        while isRunning {
+            // The end of the agent gets one more round.
+            isRunning = (try? await Task.sleep(for: .seconds(2))) != nil
+            guard let current: SavedAddresses = self.published, current != self.saved else { continue }
+            let directory: String = self.directory
+            let writing: Task<Void, any Error> = Task { try await current.write(to: directory) }
+            do {
+                try await writing.value
+                self.saved = current
+                outage.end()
+            } catch {
+                outage.note(error)
+            }
+        }
+    }
+}
+
+extension KubeChange {
+    /// - Parameter objects: by key.
+    fileprivate func apply(to objects: inout [String: Object]) {
+        switch self {
+        case .listed(let all): objects = Dictionary(all.map { ($0.meta.key, $0) }) { _, last in last }
+        case .changed(let one): objects[one.meta.key] = one
+        case .deleted(let one): objects[one.meta.key] = nil
+        case .lost: break
+        }
     }
 }

@@ -34,6 +34,8 @@ public struct ProxyRegistration: Sendable, Equatable {
         /// The name, in lower case.
         public var name: String
         public var port: Int
+        /// True if the platform offers it, and the registration does not. Permissive mode leaves it closed.
+        var isExtra: Bool = false
 
         public init(name: String, port: Int) {
             self.name = name

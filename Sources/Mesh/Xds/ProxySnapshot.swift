@@ -23,6 +23,8 @@ public struct ProxySnapshot: Sendable, Equatable {
     var exports: [Export] = []
     /// True for a sidecar that has had exports. Envoy closes all connections of a listener that begins or ceases to read server names.
     var readsServerNames: Bool = false
+    /// True if callers may name a port before the sidecar has it. The sidecar must read server names.
+    var expectsPorts: Bool = false
     var exposedChecks: [ExposedCheck] = []
     /// The marks of its `ConnectionGate`s, by service.
     public var gateMarks: [String: String] = [:]
@@ -79,6 +81,8 @@ public struct ProxySnapshot: Sendable, Equatable {
         public var port = ""
         /// One of several addresses of a service outside of the catalog. The gateway connects to exactly this one. "" means any.
         public var address = ""
+        /// Nil means all instances.
+        var selection: Selection?
         /// The name or id of the prepared query that chooses the instances. "" for none.
         public var query: String = ""
         /// The other datacenter that executes the query. Nil for the proxy's own.
@@ -109,6 +113,7 @@ public struct ProxySnapshot: Sendable, Equatable {
                 let origin: String = self.failedOverFrom.map { "-from-\($0)" } ?? ""
                 return "query-\(label)\(origin)~\(MeshName.cluster(self.identity))"
             }
+            if let selection { return MeshName.cluster(self.identity, port: self.port, selection) }
             return self.address.isEmpty
                 ? MeshName.cluster(self.identity, port: self.port)
                 : MeshName.cluster(self.identity, address: self.address)

@@ -28,8 +28,10 @@ public struct TransparentConnections: Sendable, Equatable {
         case instance(of: String)
         /// One of several addresses in a service's `Destination`. Both names are in lower case.
         case address(String, of: String)
-        /// Several services have the address, so nobody knows which one is meant. The connection is closed.
-        case ambiguous
+        /// The filter chain of an upstream with a `Selection`.
+        case selected(chain: String)
+        /// The caller may not reach the service, or several services have the address.
+        case closed
     }
 
     /// Where the proxy accepts them, on the local host.
@@ -70,14 +72,14 @@ extension ProxySnapshot {
             self.addPorts(known.ports, of: upstream, at: addresses[service]?.text, to: &redirected, &claims)
             if let destination = settings.destination { self.add(destination, of: upstream, &claims) }
         }
-        for (place, service) in facts.extraAddresses { redirected.virtualPorts[place] = .service(service) }
+        self.addExtraAddresses(to: &redirected, reader, facts)
         var ambiguous: Set<Problem> = []
         for (place, claimed) in claims.all {
             // A virtual address belongs to its service, whatever an instance says of itself.
             let stored: Document? = reader.registry.document(VirtualAddress.kind, place.address).value
             if redirected.virtual[place.address] != nil || stored?.alias == place.address { continue }
             let isShared = claimed.count > 1 || facts.sharedPlaces.contains(place)
-            let destination = isShared ? .ambiguous : claimed.values.first
+            let destination = isShared ? .closed : claimed.values.first
             if IPAddress(place.address) != nil {
                 redirected.places[place] = destination
             } else {

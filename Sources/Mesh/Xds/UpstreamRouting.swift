@@ -82,6 +82,8 @@ public struct MeshCluster: Sendable, Equatable {
         var relay: MeshGateway.Relay?
         /// Nil unless the target is at a known peer.
         var bundle: PeerBundle?
+        /// Nil unless a platform chooses the instances.
+        var selection: Selection?
 
         public init(_ service: ServiceIdentity, filter: String = "", takesOnlyPassing: Bool = false) {
             self.service = service
@@ -266,7 +268,7 @@ extension ProxySnapshot.Upstream {
         var route = UpstreamRouting.Route(legs: [UpstreamRouting.Leg(cluster: cluster.name)])
         route.requestTimeout = self.protocol.requestTimeout(self.requestTimeout)
         route.idleTimeout = self.idleTimeout
-        return UpstreamRouting(clusters: [cluster], routes: [route])
+        return UpstreamRouting(clusters: [cluster], routes: [route]).selecting(for: self)
     }
 
     /// The routing in force: the chain's, or the direct one.

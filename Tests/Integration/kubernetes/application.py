@@ -1,12 +1,16 @@
 """The application of the tests, in a pod, a Nomad job or on a machine.
 
-Port 8080 answers with $TEXT, and has /health. Port 8081 accepts connections. Port 8082 is gRPC's health service.
-A test steers it on port 9000: /call/URL, /resolve/NAME, /break/KIND and /mend/KIND, where KIND is http, tcp or grpc.
+Ports 8080 and 8090 answer with $TEXT, and have /health, /metrics and /who. Port 8081 accepts connections.
+Port 8082 is gRPC's health service.
+A test steers it on port 9000: /call/URL, /resolve/NAME, /survey/HOST:PORT, /break/KIND and /mend/KIND, where KIND is
+http, tcp or grpc.
 It exits at once on SIGTERM, and tries no call twice.
 """
 
 import contextlib
+import http.client
 import http.server
+import json
 import os
 import signal
 import socket
@@ -30,6 +34,33 @@ def serve(port: int, handler: type[socketserver.BaseRequestHandler]) -> None:
     threading.Thread(target=SERVERS[port].serve_forever, daemon=True).start()
 
 
+def who(address: str, port: str) -> str:
+    connection = http.client.HTTPConnection(address, int(port), timeout=2)
+    with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
+        connection.request("GET", "/who")
+        if (answer := connection.getresponse()).status == 200:
+            return answer.read().decode()
+    return "refused"
+
+
+def survey(host: str, port: str) -> list[list[str]]:
+    """Who responds at each address of the host. It ends after 12 calls for each known response without a new one."""
+    try:
+        addresses = socket.gethostbyname_ex(host)[2]
+    except OSError:
+        return []
+    found = []
+    for address in addresses:
+        answers, idle = {who(address, port)}, 0
+        # Linux limits the rate at which a Service without endpoints refuses calls.
+        while idle < (3 if answers == {"refused"} else 12 * len(answers)):
+            answer = who(address, port)
+            idle = idle + 1 if answer in answers else 0
+            answers.add(answer)
+        found.append(sorted(answers))
+    return found
+
+
 class Web(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
@@ -41,6 +72,12 @@ class Web(http.server.BaseHTTPRequestHandler):
                 return str(answer.read().decode())
         if verb == "resolve":
             return socket.gethostbyname(rest)
+        if verb == "survey":
+            return json.dumps(survey(*rest.split(":")))
+        if verb == "metrics":
+            return "# TYPE application_up gauge\napplication_up 1\n"
+        if verb == "who":
+            return f"{os.environ['TEXT']}:{self.connection.getsockname()[1]}"
         if verb == "health" and "http" in BROKEN:
             raise OSError("broken")
         if verb == "break":
@@ -49,7 +86,7 @@ class Web(http.server.BaseHTTPRequestHandler):
                 SERVERS[8081].shutdown()
                 SERVERS[8081].server_close()
         if verb == "mend":
-            BROKEN.remove(rest)
+            BROKEN.discard(rest)
             if rest == "tcp":
                 serve(8081, socketserver.BaseRequestHandler)
         return os.environ.get("TEXT", "hello")
@@ -93,5 +130,6 @@ signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
 serve(9000, Web)
 serve(8081, socketserver.BaseRequestHandler)
 serve(8082, Health)
+serve(8090, Web)
 serve(8080, Web)
 signal.pause()

@@ -18,7 +18,7 @@ import releases
 from beside import Machine
 
 #: This order needs the fewest installations.
-ORDER = ["beliefs", "sync", "guide", "outside", "catalog", "mesh", "transparent", "restarts"]
+ORDER = ["beliefs", "sync", "guide", "outside", "catalog", "mesh", "transparent", "services", "restarts"]
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

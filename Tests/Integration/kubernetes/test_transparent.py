@@ -1,6 +1,5 @@
 """All connections of a pod go through its sidecar."""
 
-import kube
 from apps import PROBES, App
 from harness import eventually, stays
 
@@ -41,23 +40,6 @@ def test_a_split_applies_to_the_name_of_a_service(vm):
     vm.call("/v1/config", "PUT", {"Kind": "service-splitter", "Name": old.name, "Splits": splits})
     caller = web.pod()
     eventually(lambda: {caller.call(old.url).text for _ in range(20)}, {"old", "new"}.__eq__, seconds=25)
-
-
-def test_plain_pods_serve_until_the_first_meshed_one_is_ready(vm):
-    api, web = App("api", meshed=False).start().expose(), App("web").start()
-    vm.allow(web.name, api.name)
-    api.pod()
-    caller = web.pod()
-    caller.reaches(api.url, "api")
-    api.meta["annotations"] = kube.annotations(connect_inject="true")
-    api.container["env"][0]["value"] = "meshed"
-    api.spec["readinessGates"] = [{"conditionType": "example.com/never"}]
-    api.start()
-    eventually(lambda: vm.call(f"/v1/health/connect/{api.name}"), seconds=40)
-    stays(lambda: caller.call(api.url).text == "api", seconds=3)
-    del api.spec["readinessGates"]
-    api.start()
-    eventually(lambda: {caller.call(api.url).text for _ in range(10)}, {"meshed"}.__eq__, seconds=40)
 
 
 def test_a_plain_service_is_not_diverted_to_a_machine_with_its_name(vm):

@@ -236,20 +236,4 @@ import Units
         let pod: NodePod = .init(try JSONValue.parseWhole(Array(text.utf8)))
         #expect(pod.stage == stage)
     }
-
-    @Test(arguments: ["shop", "other"])
-    func onlyAGrantedNameGetsItsClusterIP(namespace: String) throws {
-        let text: String = #"{"spec":{"clusterIPs":["10.96.0.7"],"ports":[{"port":81},{"name":"http","port":80}]}}"#
-        var service: KubeService = .init(try JSONValue.parseWhole(Array(text.utf8)))
-        service.meta.namespace = namespace
-        service.meta.annotations = ["service-name": "api", "service-port": "http"]
-        let found: [String] = ClusterAddress.all(of: service).filter { $0.isAllowed(by: NameGrants(["shop": ["api"]])) }
-            .map {
-                "\($0.address):\($0.port) \($0.service)"
-            }
-        #expect(found == (namespace == "shop" ? ["10.96.0.7:80 api"] : []))
-        #expect(ClusterAddress.all(of: service).map(\.requiredMeta) == [[:]])
-        service.meta.annotations = [:]
-        #expect(ClusterAddress.all(of: service).map(\.requiredMeta) == [["k8s-namespace": namespace]])
-    }
 }

@@ -120,6 +120,6 @@ struct SyncWorld {
     }
 
     mutating func meshedPod(_ uid: String, exists: Bool) {
-        self.state.set(pod: UnsyncedPod(JSONValue(["metadata": JSONValue(texts: ["uid": uid])])), exists: exists)
+        self.state.set(pod: InjectedPod(JSONValue(["metadata": JSONValue(texts: ["uid": uid])])), exists: exists)
     }
 }

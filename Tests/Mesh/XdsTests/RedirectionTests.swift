@@ -1,5 +1,7 @@
 import EnvoyProtocol
+import Foundation
 import JSON
+import MeshAddresses
 import MeshPolicy
 import Protocol
 import Registry
@@ -48,49 +50,98 @@ struct RedirectionTests {
         return try name(listener.filterChainMatcher)
     }
 
-    @Test func anExtraAddressLeadsToItsServiceOnlyWhileThatIsInTheMeshAndCallable() throws {
-        let stage: Stage = try .init()
-        func chains(port: Int = 80, after events: String...) throws -> [String] {
-            for event in events { _ = try stage.perform(event.split(separator: " ").map(String.init)) }
-            let held: ResourceSet = try #require(stage.held[1])
-            let resource: EncodedResource = try #require(held[.listener][Self.listener])
-            let listener: EnvoyListener = try .init(serializedBytes: resource.message.resource.value)
-            return try (1...4).map { try self.chain(listener, "10.96.0.\($0)", port) }
-                .map { name in String(name.prefix { $0 != " " }) }
-        }
-        let plain: String = "original-destination"
-        let first: [String] = try chains(
-            after: "extra API later denied alias",
+    /// The sidecar of `web` runs, and may call `api` and `later`. Only `api` and `denied` have sidecars.
+    private func stage(with table: AddressTable) throws -> Stage {
+        let stage = try Stage()
+        try self.perform(
+            self.extra(table),
             #"entry {"Kind":"service-intentions","Name":"api","Sources":[{"Name":"web","Action":"allow"}]}"#,
             #"entry {"Kind":"service-intentions","Name":"later","Sources":[{"Name":"web","Action":"allow"}]}"#,
-            #"entry {"Kind":"service-resolver","Name":"alias","Redirect":{"Service":"api"}}"#,
             "instance sidecar api n1 10.0.0.1", "instance sidecar denied n1 10.0.0.1",
-            "register web-1 transparent web", "sync", "open 1 web-1", "sync")
-        #expect(first == ["api", plain, plain, "alias"])
-        let second: [String] = try chains(after: "instance sidecar later n1 10.0.0.1", "sync")
-        #expect(second == ["api", "later", plain, "alias"])
-        let otherPort: [String] = try chains(port: 81, after: "sync")
-        #expect(otherPort == [plain, plain, plain, plain])
-        let replaced: [String] = try chains(after: "extra later")
-        #expect(replaced == ["later", plain, plain, plain])
-        let withPort: String = #"{"DestinationServiceName":"api","LocalServicePort":80}"#
-        let steps: [(String, String)] = [
-            // An address that is new to the agent leads to a critical instance only if that has served.
-            ("owned api old critical \(withPort)", "later"), ("extra api@old", plain), ("extra", plain),
-            ("owned api old passing \(withPort)", plain), ("owned api old critical \(withPort)", plain),
-            ("extra api@old", "api"), ("extra", plain), ("owned api old critical", plain), ("extra api@old", plain),
-            ("remove-node old", plain),
-            // A known address outlasts the health of its instances.
-            ("extra api@shop", plain), ("owned api shop critical", plain), ("owned api shop passing", "api"),
-            ("owned api shop critical", "api"), ("remove-node shop", plain), ("owned api shop critical", plain),
-            (#"entry {"Kind":"service-resolver","Name":"api","Failover":{"*":{"Service":"later"}}}"#, "api"),
-            (#"entry {"Kind":"service-resolver","Name":"api","Redirect":{"Service":"later"}}"#, "api"),
-            ("extra", plain), ("extra api@shop", "api"),
-        ]
-        for (event, wanted) in steps {
-            let found: [String] = try chains(after: event, "sync")
-            #expect(found[0] == wanted, "\(event)")
+            "register web-1 transparent web", "sync", "open 1 web-1", on: stage)
+        return stage
+    }
+
+    private func extra(_ table: AddressTable) throws -> String {
+        "extra " + String(decoding: try JSONEncoder().encode(table), as: UTF8.self)
+    }
+
+    private func perform(_ events: String..., on stage: Stage) throws {
+        for event in events + ["sync"] { _ = try stage.perform(event.split(separator: " ").map(String.init)) }
+    }
+
+    /// The name of the filter chain, without the datacenter and the trust domain.
+    private func chain(_ stage: Stage, _ address: String, _ port: Int = 80) throws -> String {
+        let listener = try #require(stage.held[1]).read(.listener, Self.listener, as: EnvoyListener.self)
+        return String(try self.chain(listener, address, port).prefix { $0 != " " && $0 != "." })
+    }
+
+    @Test func anAddressWithoutBackendsLeadsToItsServiceOnlyWhileThatIsInTheMeshAndCallable() throws {
+        var table = AddressTable()
+        table.frontends = ["api", "later", "denied", "alias"].enumerated().map {
+            .init(address: "10.96.0.\($0)", port: 80, name: nil, meshPorts: [.init(service: $1)])
         }
+        let stage = try self.stage(with: table)
+        let plain = "original-destination"
+        try self.perform(#"entry {"Kind":"service-resolver","Name":"alias","Redirect":{"Service":"api"}}"#, on: stage)
+        #expect(try (0...3).map { try self.chain(stage, "10.96.0.\($0)") } == ["api", plain, plain, "alias"])
+        #expect(try self.chain(stage, "10.96.0.0", 81) == plain)
+        try self.perform("extra", "instance sidecar later n1 10.0.0.1", on: stage)
+        #expect(try self.chain(stage, "10.96.0.1") == plain, "nothing changes while the addresses are awaited")
+        try self.perform(self.extra(table), on: stage)
+        #expect(try self.chain(stage, "10.96.0.1") == "later")
+    }
+
+    @Test(arguments: [AddressTable.Frontend.Sidecars.absent, .mixed, .everywhere])
+    func noCallerReachesASidecarInPlainText(sidecars: AddressTable.Frontend.Sidecars) throws {
+        var table = AddressTable()
+        for (number, service) in ["api", "denied"].enumerated() {
+            table.frontends.append(
+                .init(address: "10.96.0.\(number)", port: 80, name: service, meshPorts: [.init(service: service)]))
+            table.frontends[number].sidecars = sidecars
+            table.workloads.append(
+                .init(
+                    service: service, address: "10.1.0.\(number)", sidecarPort: 20_000, ports: [80: "", 81: "81"],
+                    isRedirected: sidecars == .absent))
+        }
+        let stage = try self.stage(with: table)
+        let denied = [.absent: "original-destination", .mixed: "backends-denied~denied", .everywhere: "closed"][
+            sidecars]
+        #expect(try self.chain(stage, "10.96.0.0") == "backends-api~api")
+        #expect(try self.chain(stage, "10.96.0.1") == denied)
+        #expect(try [80, 81].map { try self.chain(stage, "10.1.0.0", $0) } == ["dialed~api", "dialed-81~api"])
+        #expect(try self.chain(stage, "10.1.0.1") == (sidecars == .absent ? "original-destination" : "closed"))
+        try self.perform(
+            #"entry {"Kind":"service-defaults","Name":"denied","MutualTLSMode":"permissive"}"#, on: stage)
+        #expect(try self.chain(stage, "10.1.0.1") == "closed")
+    }
+
+    @Test func aPortThatTheSidecarLacksDoesNotLeadToItsDefaultPort() throws {
+        let held = try #require(try self.stage(with: AddressTable()).held[1])
+        let name = try #require(held[.listener].keys.first { $0.hasPrefix("public_listener") })
+        let listener = try held.read(.listener, name, as: EnvoyListener.self)
+        #expect(listener.filterChainMatcher.textFormatString().contains(#"suffix: ".port.web."#))
+        #expect(listener.listenerFilters.contains { $0.name.hasSuffix("tls_inspector") })
+    }
+
+    @Test func thePlatformChoosesTheEndpointsAndEntriesStillApply() throws {
+        var table = AddressTable()
+        table.frontends = [.init(address: "10.96.0.1", port: 80, name: "a", meshPorts: [.init(service: "api")])]
+        table.backends["a"] = [.init(address: "10.1.0.1", port: 20_000, meshPort: .init(service: "api"))]
+        let stage = try self.stage(with: table)
+        func endpoints() throws -> [[String]] {
+            try #require(stage.held[1]).read(.endpoint, "backends-a~" + apiCluster, as: EnvoyClusterLoadAssignment.self)
+                .endpoints.map { $0.lbEndpoints.map(\.endpoint.address.socketAddress.address) }
+        }
+        #expect(try endpoints() == [["10.1.0.1"]])
+        table.backends["a"]?.append(.init(address: "10.1.0.2", port: 8080, meshPort: nil))
+        try self.perform(self.extra(table), on: stage)
+        #expect(try endpoints() == [["10.1.0.1", "10.1.0.2"]])
+        try self.perform(
+            #"entry {"Kind":"mesh","TransparentProxy":{"MeshDestinationsOnly":true}}"#,
+            "instance sidecar later n2 10.0.0.2",
+            #"entry {"Kind":"service-resolver","Name":"api","Failover":{"*":{"Service":"later"}}}"#, on: stage)
+        #expect(try endpoints() == [["10.1.0.1"], ["10.0.0.2"]])
     }
 
     @Test func noInstanceTakesTheVirtualAddressOfAnotherService() throws {

@@ -4,6 +4,7 @@ import EnvoyProtocol
 import Foundation
 import LocalAgent
 import Logging
+import MeshAddresses
 import MeshCA
 import MeshPolicy
 import Protocol
@@ -96,15 +97,6 @@ final class Stage {
             (command.register.node.name, command.register.node.address) = (words[2], words[3])
             command.register.service = Self.row("\(words[1])-1", words[0], words[1], [])
             if words.count > 4 { command.register.service.proxyJson = Data(words[4].utf8) }
-        // `owned SERVICE OWNER STATUS [PROXY-JSON]` is a sidecar on the node OWNER.
-        case "owned":
-            (command.register.node.name, command.register.node.address) = (words[1], "10.0.0.9")
-            command.register.service = Self.row("owned", "sidecar", words[0], [])
-            command.register.service.meta = ["owner": words[1]]
-            if words.count > 3 { command.register.service.proxyJson = Data(words[3].utf8) }
-            var check = LogCheck()
-            (check.id, check.name, check.serviceID, check.status) = ("ready", "ready", "owned", words[2])
-            command.register.checks = [check]
         // `far-instance SERVICE NODE WAN-ADDRESS`
         case "far-instance":
             (command.register.node.name, command.register.node.address) = (words[1], "10.9.9.9")
@@ -267,15 +259,10 @@ final class Stage {
             ]
             try self.registry.carryOut(
                 LogCommand(writing: String(decoding: try JSONEncoder().encode(fields), as: UTF8.self)))
-        // `extra SERVICE[@OWNER]…` gives the services the addresses 10.96.0.1, 10.96.0.2 and so on, with the port 80.
+        // `extra [JSON]` sets the addresses of a platform, or awaits them.
         case "extra":
-            var addresses: [MeshInstance.Place: ExtraDestination] = [:]
-            for (number, service) in words.enumerated() {
-                let parts: [String] = service.split(separator: "@").map(String.init)
-                addresses[MeshInstance.Place(address: "10.96.0.\(number + 1)", port: 80)] = ExtraDestination(
-                    service: parts[0], meta: parts.count > 1 ? ["owner": parts[1]] : [:])
-            }
-            self.obey(self.core.update(extraAddresses: addresses))
+            let table = try words.first.map { try JSONDecoder().decode(AddressTable.self, from: Data($0.utf8)) }
+            self.obey(self.core.update(extraAddresses: table))
         case "stop": self.core.stop()
         case "save": self.save()
         case "restart":

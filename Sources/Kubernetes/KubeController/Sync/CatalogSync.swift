@@ -71,7 +71,7 @@ public actor CatalogSync {
             }
             group.addTask {
                 await kube.follow(
-                    UnsyncedPod.self, at: "/api/v1/pods", labels: PodInstance.injectedSelector, logger: logger
+                    InjectedPod.self, at: "/api/v1/pods", labels: PodInstance.injectedSelector, logger: logger
                 ) {
                     await self.take(pod: $0)
                 }
@@ -107,7 +107,7 @@ public actor CatalogSync {
         self.wakeWriter?.yield()
     }
 
-    private func take(pod change: KubeChange<UnsyncedPod>) {
+    private func take(pod change: KubeChange<InjectedPod>) {
         switch change {
         case .listed(let all): self.state.list(pods: all)
         case .changed(let one): self.state.set(pod: one, exists: true)

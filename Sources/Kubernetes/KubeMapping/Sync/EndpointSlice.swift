@@ -5,6 +5,10 @@ public struct EndpointSlice: KubeObject {
     struct Endpoint: Sendable, Equatable {
         let address: String
         let isReady: Bool
+        /// True if kube-proxy sends it calls.
+        let getsCalls: Bool
+        /// True if it gets calls only while no other endpoint does.
+        let isLastResort: Bool
         let node: String?
         let zone: String?
         let targetKind: String?
@@ -19,6 +23,8 @@ public struct EndpointSlice: KubeObject {
             self.address = address
             // With `publishNotReadyAddresses`, a terminating endpoint stays ready.
             self.isReady = conditions["ready"].flag != false && conditions["terminating"].flag != true
+            self.getsCalls = conditions["ready"].flag != false
+            self.isLastResort = conditions["serving"].flag != false && conditions["terminating"].flag == true
             self.node = json["nodeName"].text
             self.zone = json["zone"].text
             self.targetKind = target["kind"].text
@@ -60,36 +66,9 @@ public struct NodePortHost: KubeObject {
     }
 }
 
-/// A pod with a sidecar. It registers itself, so the sync leaves it out.
-public struct UnsyncedPod: KubeObject {
-    public let meta: ObjectMeta
-    /// Nil unless the pod is in transparent mode.
-    let gate: Gate?
-
-    /// The sidecar takes only calls to `service`, except at the open ports.
-    struct Gate: Sendable, Equatable {
-        let service: String
-        let openPorts: [Int]
-    }
-
-    public init(_ json: JSONValue) {
-        let texts: [String] = json["spec"]["initContainers"].elements.compactMap {
-            Manifest.variable(SidecarPlan.variable, of: $0)
-        }
-        let plan: SidecarPlan? = try? SidecarPlan(text: texts.last ?? "")
-        self.meta = ObjectMeta(of: json).bare
-        self.gate = plan.flatMap {
-            $0.isTransparent ? Gate(service: $0.service, openPorts: $0.excludedInboundPorts) : nil
-        }
-    }
-
-    /// The ways in which an endpoint can refer to it.
-    var references: [String] { [self.meta.uid, self.meta.key] }
-}
-
 extension ObjectMeta {
     /// Without the parts that take most memory.
-    fileprivate var bare: ObjectMeta {
+    var bare: ObjectMeta {
         var meta: ObjectMeta = self
         (meta.labels, meta.annotations) = ([:], [:])
         return meta

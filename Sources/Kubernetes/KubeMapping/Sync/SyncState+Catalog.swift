@@ -104,7 +104,7 @@ extension SyncState {
             if claim != nil, self.isNameTaken[key] == nil { return }
             if service.source.kind == .nodePort, service.claim != nil, self.incomplete.contains(.hosts) { return }
             let slices: [EndpointSlice] = self.slices[key, default: [:]].sorted { $0.key < $1.key }.map(\.value)
-            problems = service.problems + service.mismatches(in: slices, gates: self.gates)
+            problems = service.problems
             if let claim, self.isNameTaken[key] == true || self.isOutranked(claim) {
                 problems.append(service.refusal(of: claim.name, "belongs to a machine or another namespace"))
             } else {

@@ -20,7 +20,6 @@ public struct SyncState: Sendable {
     private var sliceOwners: [String: String] = [:]
     var hosts: [String: String] = [:]
     var meshedPods: Set<String> = []
-    var gates: [String: UnsyncedPod.Gate] = [:]
     /// The meshed pods that were deleted, with the number of sweeps since then. A slice may still have them.
     private var endedPods: [String: Int] = [:]
     /// The keys for each pod, once for each endpoint.
@@ -137,16 +136,15 @@ public struct SyncState: Sendable {
 
     // MARK: Meshed pods
 
-    public mutating func list(pods: [UnsyncedPod]) {
+    public mutating func list(pods: [InjectedPod]) {
         for pod in self.meshedPods.sorted() where self.endedPods[pod] == nil { self.endedPods[pod] = 0 }
         for pod in pods { self.set(pod: pod, exists: true) }
         self.incomplete.remove(.pods)
     }
 
-    public mutating func set(pod: UnsyncedPod, exists: Bool) {
+    public mutating func set(pod: InjectedPod, exists: Bool) {
         for reference in pod.references {
             self.endedPods[reference] = exists ? nil : 0
-            self.gates[reference] = pod.gate
             guard self.meshedPods.insert(reference).inserted else { continue }
             for key in self.podUsers[reference] ?? [] { self.mark(key) }
         }
@@ -158,7 +156,6 @@ public struct SyncState: Sendable {
         for pod in self.endedPods.filter({ $0.value > 1 }).keys.sorted() where self.podUsers[pod] == nil {
             self.endedPods[pod] = nil
             self.meshedPods.remove(pod)
-            self.gates[pod] = nil
         }
     }
 

@@ -7,7 +7,6 @@ public struct SyncProblem: Sendable, Equatable {
         case invalidAnnotation = "InvalidAnnotation"
         case unknownAnnotation = "UnknownAnnotation"
         case nameRefused = "NameRefused"
-        case nameMismatch = "NameMismatch"
         case notSynced = "NotSynced"
     }
 
@@ -69,35 +68,16 @@ struct SyncedService: Sendable {
         self.template = template
     }
 
-    /// `ClusterAddress` reads these annotations, also of a Service that is not synced.
+    /// `ClusterAddresses` reads these annotations, also of a Service that is not synced.
     private mutating func checkForMesh(_ grants: NameGrants) {
         let meta: ObjectMeta = self.source.meta
-        let effect: String = "the Service does not lead into the mesh"
+        let effect: String = "the Service leads only to its endpoints"
         if meta.annotations["service-port"] != nil, self.source.chosenPort?.isTCP != true {
             self.reject("service-port", "must be the name or number of a TCP port of the Service", so: effect)
         }
         if let name = meta.annotations["service-name"], !grants.allows(name, in: meta.namespace) {
             self.reject("service-name", "is not granted by the chart's names.\(meta.namespace)", so: effect)
         }
-    }
-
-    /// One problem if a pod's sidecar refuses the calls to this Service.
-    func mismatches(in slices: [EndpointSlice], gates: [String: UnsyncedPod.Gate]) -> [SyncProblem] {
-        guard !self.source.clusterIPs.isEmpty, let port = self.source.chosenPort, port.isTCP else { return [] }
-        let meta: ObjectMeta = self.source.meta
-        let name: String = (meta.annotations["service-name"] ?? meta.name).asciiLowercased
-        var accounts: Set<String> = []
-        for slice in slices {
-            guard let target: Int = slice.ports[port.name] else { continue }
-            for pod: String in slice.endpoints.compactMap(\.pod) {
-                if let gate = gates[pod], !gate.openPorts.contains(target) { accounts.insert(gate.service) }
-            }
-        }
-        guard let account: String = accounts.subtracting([name]).min() else { return [] }
-        let message: String =
-            "calls to this Service don't reach its meshed pods with the service account \(account). "
-            + "Set \(Annotation.prefix)service-name to \(account), or give the pods the account \(name)"
-        return [SyncProblem(.nameMismatch, message)]
     }
 
     private mutating func reject(_ annotation: String, _ rule: String, so effect: String = "it is ignored") {

@@ -3,6 +3,7 @@ import ClusterAPI
 import GRPC
 import LocalAgent
 import Logging
+import MeshAddresses
 import MeshCA
 import MeshPolicy
 import NIOCore
@@ -71,7 +72,7 @@ actor ProxyConfigurations {
         }
     }
 
-    func setExtraAddresses(_ addresses: [MeshInstance.Place: ExtraDestination]) {
+    func setExtraAddresses(_ addresses: AddressTable?) {
         self.obey(self.core.update(extraAddresses: addresses))
     }
 

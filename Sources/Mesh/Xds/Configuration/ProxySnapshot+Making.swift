@@ -1,5 +1,6 @@
 import JSON
 import LocalAgent
+import MeshAddresses
 import MeshPolicy
 import Registry
 import Units
@@ -43,8 +44,9 @@ public struct MeshFacts: Sendable, Equatable {
     public var places: [String: TransparentConnections.Places] = [:]
     /// The addresses at which several services are registered, also services that the proxy may not call.
     public var sharedPlaces: Set<MeshInstance.Place> = []
-    /// More addresses of callable services. They take precedence over those of the catalog.
-    var extraAddresses: [MeshInstance.Place: String] = [:]
+    /// The callable services that have sidecars, a gateway or routing.
+    var meshed: Set<String> = []
+    var extraAddresses: AddressTable = .init()
 
     public init(trustDomain: String, datacenter: String, fallback: Intention.Action, services: [String] = []) {
         self.trustDomain = trustDomain
@@ -302,6 +304,11 @@ extension ProxySnapshot.Upstream {
     /// Nil if everything goes to the service's own instances.
     fileprivate func routing(_ reader: PolicyReader, _ facts: MeshFacts) throws(ChainError) -> UpstreamRouting? {
         if !self.port.isEmpty || self.identity.peer != nil { return nil }
+        if self.selection != nil {
+            var service = self
+            service.selection = nil
+            return try service.routing(reader, facts)?.selecting(for: self)
+        }
         if !self.address.isEmpty {
             var service = self
             service.address = ""

@@ -1,4 +1,5 @@
 import ClusterAPI
+import MeshAddresses
 import MeshPolicy
 import Registry
 import Units
@@ -35,21 +36,25 @@ extension ProxyCore {
         let reader = self.policy.reader ?? PolicyReader(registry, facts)
         self.policy.reader = reader
         var registration = proxy.registration
+        registration.localPorts += self.extraPorts(of: registration)
         // No resource contains the ids.
         (registration.id, registration.serviceID) = ("", "")
         var snapshot = proxy.visibility.snapshot(facts) {
             ProxySnapshot(registration, reader, $0, after: proxy.snapshot)
         }
         if self.awaitsKeys(of: snapshot, at: id) { return }
-        // Envoy drains a listener that begins to read server names. So a new one does that at once if there are peers.
+        // Envoy drains a listener that begins to read server names. So a new one does that at once if there are peers,
+        // or a platform that may add ports.
         let isNew: Bool = proxy.snapshot == nil && self.chains[id] == nil
-        if registration.kind == .sidecar, !snapshot.exports.isEmpty || isNew && self.peers.exist,
+        let needsNames: Bool = !snapshot.exports.isEmpty || registration.localPorts.contains(where: \.isExtra)
+        if registration.kind == .sidecar, needsNames || isNew && (self.peers.exist || self.hasPlatform),
             self.peers.callees.insert(id).inserted
         {
             self.work.isUnsaved = true
         }
         self.exposeChecks(of: proxy.registration, in: &snapshot)
         snapshot.readsServerNames = self.peers.callees.contains(id)
+        snapshot.expectsPorts = snapshot.readsServerNames && self.hasPlatform
         if self.gates.mark(&snapshot, of: id) { self.work.isUnsaved = true }
         let stamps: [String: String] = snapshot.intentionStamps(in: registry)
         if snapshot == proxy.snapshot {
@@ -67,7 +72,9 @@ extension ProxyCore {
         }
         self.nameLeaf(snapshot)
         // The targets of a hidden cluster may be incomplete, so it must not replace the one that other proxies share.
-        let open = snapshot.clusters.filter { !snapshot.hiddenClusters.contains($0.name) && !$0.isOfQuery }
+        let open = snapshot.clusters.filter {
+            !snapshot.hiddenClusters.contains($0.name) && !$0.isOfQuery && !$0.isDialed
+        }
         let clusters = Dictionary(open.map { ($0.name, $0.targets) }) { first, _ in first }
         self.proxies[id]?.clusters = clusters
         for name in proxy.clusters.keys where clusters[name] == nil { self.proxies[id]?.reaches[name] = nil }
@@ -131,6 +138,7 @@ extension ProxyCore {
             if needsOverview, self.catalog.overview == nil { return nil }
             if !self.addRelayed(by: id, proxy, &facts) { return nil }
         case .sidecar:
+            if self.extraAddresses == nil { return nil }
             if isRedirected, !self.addCallable(by: registration, proxy.visibility, registry, &facts) { return nil }
         case .ingressGateway:
             guard let directory = self.catalog.directory else { return nil }
@@ -182,7 +190,6 @@ extension ProxyCore {
     /// must not get a cluster without them.
     private func awaitsInstances(_ proxy: Proxy) -> Bool {
         if proxy.queries.contains(where: { self.queryResults[$0] == nil }) { return true }
-        if proxy.snapshot?.redirected != nil, self.awaitsExtraInstances { return true }
         if proxy.registration.kind == .meshGateway { return proxy.clusters.keys.contains(where: self.awaitsPortNames) }
         return proxy.clusters.contains { name, targets in
             // The rows of a peer tell the protocol of the listener.

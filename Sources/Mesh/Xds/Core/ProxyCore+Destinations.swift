@@ -136,7 +136,7 @@ extension ProxyCore {
     mutating func look(forClustersOf services: Set<String>) {
         // A cluster follows the own name of each of its targets.
         let clusters: Set<String> = Set(services.flatMap { self.catalog.names.users(of: $0) })
-        for cluster in clusters.sorted() where cluster != Self.extraUser { self.look(for: cluster) }
+        for cluster in clusters.sorted() { self.look(for: cluster) }
     }
 
     /// Follows the instances of all targets of the cluster.
@@ -235,9 +235,11 @@ extension ProxyCore {
         }
         do {
             var endpoints = try EncodedResource.endpoints(of: cluster, inOrder: lists.map { $0.filter { !$0.hasName } })
-            // A mesh gateway has clusters that nobody calls, and a missing gateway has its own problem.
+            // A mesh gateway has clusters that nobody calls, and a missing gateway has its own problem. A platform
+            // may select none of a service's healthy instances.
             let isExplained: Bool =
                 destination.targets.first?.relay != nil || self.problems.raised[.meshGateways(cluster)] != nil
+                || destination.targets.first?.selection != nil
             if isWritten || !hosts.isEmpty || isExplained { endpoints.isEmptyList = false }
             self.clear(.endpoints(cluster))
             var reach = Reach(
@@ -299,6 +301,7 @@ extension ProxyCore {
     private func endpoints(
         of target: MeshCluster.Target, _ filter: InstanceFilter, among instances: [CatalogService.Instance]
     ) throws(FilterError) -> TargetEndpoints {
+        if case .backends(let chosen)? = target.selection { return (self.endpoints(of: chosen, among: instances), []) }
         let service = target.service.service
         func fitting(_ endpointKind: CatalogService.EndpointKind) throws(FilterError) -> [MeshInstance] {
             let healthy: [CatalogService.Instance] = instances.filter { $0.endpointKind == endpointKind }.compactMap {

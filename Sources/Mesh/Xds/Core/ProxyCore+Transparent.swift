@@ -1,4 +1,5 @@
 import APIModel
+import MeshAddresses
 import MeshPolicy
 import NIOCore
 import Registry
@@ -40,10 +41,8 @@ extension ProxyCore {
         let awaited: [String] = Array(absent.lazy.filter { visibility.shows(service: $0) }.prefix(Self.mostAbsent))
         facts.callable = Set((services + awaited).prefix(Self.mostCallable)).sorted()
         facts.sharedPlaces = overview.shared
-        if !self.extraAddresses.isEmpty {
-            // An intention alone must not divert the calls of a service that is still outside of the mesh.
-            let meshed: Set<String> = Set(services.prefix(Self.mostCallable))
-            facts.extraAddresses = self.divertedAddresses(to: meshed, registry)
+        if let table = self.extraAddresses, !table.frontends.isEmpty || !table.workloads.isEmpty {
+            (facts.extraAddresses, facts.meshed) = (table, Set(services.prefix(Self.mostCallable)))
         }
         for service in facts.callable { facts.places[service] = self.places(of: service, visibility) }
         return true
@@ -66,10 +65,7 @@ extension ProxyCore {
 
     /// Marks the transparent proxies for which the addresses of a service may have changed.
     mutating func outdateRedirected(for service: CatalogService, before: CatalogService) {
-        if before.instances == nil, !self.extraAddresses.isEmpty {
-            self.work.unassembled.formUnion(self.proxies.filter { $0.value.resources == nil }.keys)
-        }
-        let isSame: Bool = service.places == before.places && !self.changesExtraAddresses(service, before: before)
+        let isSame: Bool = service.places == before.places
         let ids: Set<String> = self.needs.users(of: isSame ? .ownEndpoints : .source(.overview))
         // An address may have moved to a node that a proxy does not see. A change of checks moves nothing.
         let hasSameRows = { service.all.elementsEqual(before.all) { $0.node == $1.node && $0.service == $1.service } }

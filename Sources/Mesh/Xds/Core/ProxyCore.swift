@@ -1,6 +1,7 @@
 import AccessPolicy
 import ClusterAPI
 import LocalAgent
+import MeshAddresses
 import MeshPolicy
 import Registry
 
@@ -25,10 +26,10 @@ public struct ProxyCore: Sendable {
     /// The other datacenters to which there is a link.
     var datacenters: Set<String> = []
     var peers: Peers = .init()
-    /// The services at addresses that the catalog does not know, in lower case.
-    var extraAddresses: [MeshInstance.Place: ExtraDestination] = [:]
-    /// Those that have moved into the mesh.
-    var diverted: Set<ExtraDestination> = []
+    /// Nil while they are awaited.
+    var extraAddresses: AddressTable? = AddressTable()
+    /// True if a platform gives addresses to this agent.
+    var hasPlatform: Bool = false
     var secrets = Secrets()
     var queryResults: [QueryCall: QueryResult] = [:]
     var gates: GateHistory

@@ -39,7 +39,7 @@ extension ProxySnapshot {
                 self.settings.mesh.outgoingTLS)
             var socket: EnvoyCluster.TransportSocketMatch = .init()
             socket.name = "peer_\(sockets.count)"
-            socket.match = .socket(of: target.service)
+            socket.match = .socket(named: MeshName.cluster(target.service))
             socket.transportSocket = try EnvoyTransportSocket(context)
             sockets.append(socket)
         }
@@ -48,9 +48,9 @@ extension ProxySnapshot {
 }
 
 extension Google_Protobuf_Struct {
-    /// Ties an endpoint to the TLS context of a peer's service.
-    static func socket(of service: ServiceIdentity) -> Google_Protobuf_Struct {
-        Google_Protobuf_Struct(fields: ["target": Google_Protobuf_Value(stringValue: MeshName.cluster(service))])
+    /// Ties an endpoint to a transport socket.
+    static func socket(named name: String) -> Google_Protobuf_Struct {
+        Google_Protobuf_Struct(fields: ["target": Google_Protobuf_Value(stringValue: name)])
     }
 }
 
@@ -88,7 +88,7 @@ extension MeshCluster.Target {
         return gateways.prefix(256).map { gateway in
             var endpoint: MeshInstance = gateway
             endpoint.weight = min(gateway.weight, 65_535)
-            if self.relay == nil { endpoint.peerService = self.service }
+            if self.relay == nil { endpoint.socket = MeshName.cluster(self.service) }
             return endpoint
         }
     }

@@ -11,6 +11,7 @@ extension ProxySnapshot {
         cluster.transportSocket = try EnvoyTransportSocket(
             EnvoyUpstreamTlsContext(to: settings, self.settings.mesh.outgoingTLS))
         cluster.transportSocketMatches = try self.peerSockets(of: settings)
+        if let selection = settings.targets.first?.selection { try self.apply(selection, to: &cluster) }
         return cluster
     }
 

@@ -13,8 +13,8 @@ public struct MeshInstance: Sendable, Hashable {
     /// The weight is at least 1.
     public var weight: UInt32
     var localityJSON: [UInt8] = []
-    /// The service of a peer to which this mesh gateway leads.
-    var peerService: ServiceIdentity?
+    /// The name of its transport socket. Nil for the cluster's own.
+    var socket: String?
 
     public init(address: String, port: Int, weight: UInt32) {
         self.address = address
@@ -97,8 +97,8 @@ extension EnvoyClusterLoadAssignment {
                 endpoint.endpoint.address = EnvoyAddress(instance.address, instance.port)
                 endpoint.healthStatus = .healthy
                 endpoint.loadBalancingWeight = Google_Protobuf_UInt32Value(instance.weight)
-                if let service = instance.peerService {
-                    endpoint.metadata.filterMetadata = ["envoy.transport_socket_match": .socket(of: service)]
+                if let socket = instance.socket {
+                    endpoint.metadata.filterMetadata = ["envoy.transport_socket_match": .socket(named: socket)]
                 }
                 locality.lbEndpoints.append(endpoint)
             }

@@ -1,4 +1,5 @@
 import Cryptography
+import MeshAddresses
 import MeshPolicy
 import Units
 
@@ -44,6 +45,19 @@ enum MeshName {
     /// The server name of connections to that address.
     static func serverName(_ identity: ServiceIdentity, address: String) -> String {
         "\(self.label(address)).address.\(self.cluster(identity))"
+    }
+
+    /// The cluster of some instances. A frontend keeps its cluster when it gets another port.
+    static func cluster(_ identity: ServiceIdentity, port: String, _ selection: Selection) -> String {
+        switch selection {
+        case .backends(let chosen): "backends-\(chosen.name)~\(self.cluster(identity))"
+        case .dialed: "dialed\(port.isEmpty ? "" : "-\(port)")~\(self.cluster(identity))"
+        }
+    }
+
+    /// The transport socket of a backend. Nil means plain text.
+    static func socket(to port: AddressTable.MeshPort?) -> String {
+        port.map { "mesh_\($0.service)_\($0.name)" } ?? "plain"
     }
 
     /// A host name itself could make a server name too long.
@@ -118,7 +132,7 @@ enum MeshName {
 
     /// The same service in another datacenter has its own route.
     static func route(to upstream: ProxySnapshot.Upstream, from own: ServiceIdentity) -> String {
-        if !upstream.address.isEmpty { return upstream.cluster }
+        if !upstream.address.isEmpty || upstream.selection != nil { return upstream.cluster }
         let datacenter: String = upstream.failedOverFrom ?? upstream.identity.datacenter
         return sameName(datacenter, own.datacenter) ? upstream.service : "\(upstream.service).\(datacenter)"
     }

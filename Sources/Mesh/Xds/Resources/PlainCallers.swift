@@ -9,7 +9,9 @@ extension ProxySnapshot {
     /// The service's own ports, with their clusters.
     private var servicePorts: [Int: String] {
         var ports: [Int: String] = [:]
-        for port in self.registration.localPorts { ports[port.port] = MeshName.localApp(port: port.name) }
+        for port in self.registration.localPorts where !port.isExtra {
+            ports[port.port] = MeshName.localApp(port: port.name)
+        }
         ports[self.registration.localPort] = MeshName.localApp
         return ports.filter { (1...65_535).contains($0.key) && $0.key != self.publicAddress.1 }
     }

@@ -11,8 +11,7 @@ extension ProxySnapshot {
         _ rules: DestinationRules, like normal: EnvoyFilterChain, to listener: inout EnvoyListener,
         _ set: inout ResourceSet
     ) throws -> [String] {
-        if self.registration.localPorts.isEmpty { return [] }
-        let gate: EnvoyFilter = try self.gate(of: self.identity.service, rules, &set)
+        if self.registration.localPorts.isEmpty, !self.expectsPorts { return [] }
         var clusters: [String] = []
         for port in self.registration.localPorts {
             let cluster = MeshName.localApp(port: port.name)
@@ -25,6 +24,7 @@ extension ProxySnapshot {
             chain.transportSocket = try EnvoyTransportSocket(
                 EnvoyDownstreamTlsContext(fromMesh: self.settings.mesh.incomingTLS, protocol: .tcp))
             chain.transportSocketConnectTimeout = normal.transportSocketConnectTimeout
+            let gate: EnvoyFilter = try self.gate(of: self.identity.service, rules, &set)
             chain.filters =
                 [gate] + (try self.connectionLimit)
                 + [try self.connections(MeshName.publicListener, to: cluster)]

@@ -71,11 +71,12 @@ extension ProxySnapshot {
         case .port(let port, let service): MeshName.cluster(self.neighbor(service), port: port)
         case .instance(let service): MeshName.passthrough(MeshName.cluster(self.neighbor(service)))
         case .address(let address, let service): MeshName.cluster(self.neighbor(service), address: address)
-        case .ambiguous: MeshName.closed
+        case .selected(let chain): chain
+        case .closed: MeshName.closed
         }
     }
 
-    private func neighbor(_ service: String) -> ServiceIdentity {
+    func neighbor(_ service: String) -> ServiceIdentity {
         ServiceIdentity(trustDomain: self.identity.trustDomain, datacenter: self.identity.datacenter, service: service)
     }
 
@@ -101,7 +102,9 @@ extension ProxySnapshot {
 
 extension ProxySnapshot.Upstream {
     /// The name of its filter chain for redirected connections.
-    var chainName: String { self.port.isEmpty && self.address.isEmpty ? self.identity.service : self.cluster }
+    var chainName: String {
+        self.port.isEmpty && self.address.isEmpty && self.selection == nil ? self.identity.service : self.cluster
+    }
 }
 
 extension TransparentConnections {
@@ -175,7 +178,7 @@ extension EnvoyCluster {
         return cluster
     }
 
-    fileprivate mutating func connectToOriginalDestination() {
+    mutating func connectToOriginalDestination() {
         self.type = .originalDst
         self.lbPolicy = .clusterProvided
         self.clearEdsClusterConfig()

@@ -5,6 +5,7 @@ import GRPC
 import Glibc
 import LocalAgent
 import Logging
+import MeshAddresses
 import MeshCA
 import MeshPolicy
 import NIOCore
@@ -86,10 +87,9 @@ public final class Xds: Sendable {
     /// Call this before `start`. The API can't be an argument of `init`, because its routes show the proxies.
     public func executeQueries(with api: @escaping LocalAPI) async { await self.configurations.use(api) }
 
-    /// Transparent proxies send connections to these addresses to the named services, if those are in the mesh and may be
-    /// called. Each call replaces all addresses. They are not saved, so set them before `listen`.
-    /// - Parameter addresses: IP addresses in their shortest form.
-    public func setExtraAddresses(_ addresses: [MeshInstance.Place: ExtraDestination]) async {
+    /// Replaces the addresses that a platform gives to services. They are not saved, so call this before `listen`.
+    /// - Parameter addresses: nil makes sidecars keep what they have until the next call.
+    public func setExtraAddresses(_ addresses: AddressTable?) async {
         await self.configurations.setExtraAddresses(addresses)
     }
 

@@ -7,7 +7,7 @@ import LocalAgent
 import Logging
 import Xds
 
-/// Follows the pods of this node and the cluster IPs of Services. It starts before proxies can connect.
+/// Follows the pods of this node and the addresses of Services. It starts before proxies can connect.
 struct KubernetesPart: NodePart {
     private let pods: PodWatcher
     private let addresses: ClusterAddressWatcher
@@ -36,19 +36,12 @@ struct KubernetesPart: NodePart {
             return false
         }
         self.addresses = ClusterAddressWatcher(
-            kube: kube, dataDirectory: node.configuration.dataDirectory, logger: node.logger
-        ) { addresses in
-            var services: [MeshInstance.Place: ExtraDestination] = [:]
-            for one in addresses {
-                services[MeshInstance.Place(address: one.address, port: one.port)] = ExtraDestination(
-                    service: one.service, meta: one.requiredMeta)
-            }
-            await xds.setExtraAddresses(services)
-        }
+            nodeName: settings.nodeName, kube: kube, dataDirectory: node.configuration.dataDirectory,
+            logger: node.logger, publish: { await xds.setExtraAddresses($0) })
     }
 
     func start() async {
-        await self.addresses.restore()
+        await self.addresses.prepare()
         self.task.start {
             async let pods: Void = self.pods.run()
             async let names: Void = self.followNames()
