@@ -9,6 +9,8 @@ imagePullSecrets: []
 # Each Kubernetes that shares the servers needs a name of its own. An upgrade can't change these two.
 clusterName: kubernetes
 datacenter: dc1
+# The DNS domain of Services. The certificate of the API has its full name, too.
+clusterDomain: cluster.local
 
 # The service names that each namespace may take, such as {shop: [web, "team-*"]}.
 # "*" grants all names, also those of services on machines.
@@ -30,6 +32,13 @@ servers:
     requests: {cpu: 100m, memory: 128Mi}
   # More keys of Serai's configuration, such as {log_level: debug}. They go into a ConfigMap.
   config: {}
+  # `agents` and `controller` take these six, too. The lists have the form that a pod has.
+  podLabels: {}
+  podAnnotations: {}
+  serviceAccountAnnotations: {}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 agents:
   # Each node keeps its agent's identity and registrations below this directory.
@@ -41,6 +50,15 @@ agents:
   resources:
     requests: {cpu: 50m, memory: 64Mi}
   config: {}
+
+controller:
+  resources:
+    requests: {cpu: 100m, memory: 100Mi}
+
+# The Jobs that Helm runs.
+jobs:
+  resources:
+    requests: {cpu: 50m, memory: 32Mi}
 
 # With addresses, the chart starts no servers.
 externalServers:

@@ -60,7 +60,8 @@ struct ProviderAddress: Sendable, Hashable {
     static func get(
         _ url: String, authorities: String, _ send: ProviderClient.Send
     ) async throws(IdentityError) -> [UInt8] {
-        let request = ProviderRequest(url: url, authorities: authorities, followsRedirects: true)
+        var request = ProviderRequest(url: url, authorities: authorities, followsRedirects: true)
+        await OwnServiceAccount.authorize(&request)
         let reply = try await send(request)
         guard reply.status == 200 else { throw .provider("it responds with the status \(reply.status)") }
         return reply.body

@@ -25,12 +25,21 @@ DESK = STATE / "machines/operator"
 #: Has `fingerprint()` while the usual release is installed and unchanged.
 INSTALLED = STATE / "installed"
 COMPONENT = "app.kubernetes.io/component="
+EXTRAS: dict[str, object] = {
+    "podLabels": {"team": "platform", "app.kubernetes.io/name": "ignored"},
+    "podAnnotations": {"example.com/note": "yes"},
+    "serviceAccountAnnotations": {"example.com/role": "backups"},
+    "extraEnv": [{"name": "EXTRA", "value": "1"}],
+    "extraVolumes": [{"name": "extra", "emptyDir": {}}],
+    "extraVolumeMounts": [{"name": "extra", "mountPath": "/extra"}],
+}
 #: Tokens and certificates are renewed during all tests.
 USUAL: dict[str, object] = {
     "names": {"apps": ["apps-*"], "other": ["other-*"], "strict": ["strict-*"]},
     "tokenLifetime": "1m",
-    "servers": {"config": {"log_level": "info"}, "nodeSelector": {"beta.kubernetes.io/os": "linux"}},
-    "agents": {"config": {"log_level": "info"}},
+    "servers": {"config": {"log_level": "info"}, "nodeSelector": {"beta.kubernetes.io/os": "linux"}, **EXTRAS},
+    "agents": {"config": {"log_level": "info"}, **EXTRAS},
+    "controller": EXTRAS,
     "mesh": {"certificateLifetime": "1m"},
 }
 

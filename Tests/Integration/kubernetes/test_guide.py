@@ -1,5 +1,7 @@
 """docs/guides/kubernetes.md with servers in Kubernetes, from top to bottom."""
 
+import json
+import shutil
 import time
 
 import kube
@@ -22,7 +24,7 @@ def says_api(block):
 def ask_servers(path, *more, **options):
     tls = tls_context(kube.call(AUTHORITY)["data"]["ca.pem"])
     url = f"https://serai-api.serai.svc.cluster.local:8501{path}"
-    return request(url, *more, tls=tls, server_name="serai-api.serai.svc", **options)
+    return request(url, *more, tls=tls, **options)
 
 
 def test_the_values_fit_on_two_screens():
@@ -39,6 +41,14 @@ def test_the_templates_draw_no_random_secrets():
     assert run("helm", "template", releases.CHART).stdout == run("helm", "template", releases.CHART).stdout
 
 
+def test_the_chart_is_a_dependency_of_another(tmp_path):
+    shutil.copytree(releases.CHART, tmp_path / "charts/serai")
+    needs = [{"name": "serai", "version": "0.0.0", "condition": "serai.enabled"}]
+    chart = {"apiVersion": "v2", "name": "platform", "version": "1.0.0", "dependencies": needs}
+    (tmp_path / "Chart.yaml").write_text(json.dumps(chart))
+    assert "DaemonSet" in run("helm", "template", tmp_path, "--set=global.stage=production,serai.enabled=true").stdout
+
+
 def test_the_guide_from_install_to_uninstall():
     releases.wipe()
     names = PAGE.block("shop: [web, api]")
@@ -50,6 +60,7 @@ def test_the_guide_from_install_to_uninstall():
     kube.figure("helm install", time.monotonic() - begun, "s")
     for name in ("serai-server-0", "serai-server-1", "serai-server-2", "node-1", "node-2"):
         assert any(line.startswith(name) and "alive" in line for line in members.splitlines()), members
+    assert kube.ask("/openid/v1/jwks", token="").status in (401, 403), "the servers need no anonymous access"
     releases.forward_dns(shell(PAGE.block("get service serai-dns").code))
     shell(PAGE.block("create deployment files").replacing(BUSYBOX).code)
     shell(PAGE.block("apply -f shop.yaml").code, seconds=60)
@@ -59,6 +70,9 @@ def test_the_guide_from_install_to_uninstall():
     App("plain", meshed=False).start().pod().reaches(
         "http://files-shop.service.consul:8080/hostname", kube.pods("shop", "app=files")[0]["metadata"]["name"] + "\n"
     )
+
+    shell(PAGE.block("snapshot save -").code)
+    assert "Index" in run("serai", "snapshot", "inspect", releases.DESK / "backup.snap").stdout
 
     # The upgrade takes one name away.
     login = {"AuthMethod": "kubernetes", "BearerToken": kube.account_token("shop", "default", "serai")}

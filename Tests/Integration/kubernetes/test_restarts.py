@@ -81,6 +81,17 @@ def upgrade(*flags):
     return run("helm", "upgrade", "serai", releases.CHART, "-n", "serai", "--reuse-values", *flags)
 
 
+@pytest.mark.parametrize("component", ["server", "agent", "controller"])
+def test_the_operators_settings_reach_each(vm, component):
+    pod = kube.living("serai", COMPONENT + component)[0]
+    assert pod["metadata"]["labels"]["team"] == "platform" and "example.com/note" in pod["metadata"]["annotations"]
+    [container] = pod["spec"]["containers"]
+    assert {"name": "EXTRA", "value": "1"} in container["env"]
+    assert {"name": "extra", "mountPath": "/extra"} in container["volumeMounts"]
+    account = kube.call(kube.path("serviceaccounts", "serai", f"serai-{component}"))
+    assert account["metadata"]["annotations"]["example.com/role"] == "backups"
+
+
 def test_helm_refuses_changes_that_would_break_what_runs(vm):
     App("web").start()
     for change in ("mesh.enabled=false", "servers.replicas=2", "datacenter=dc2", "clusterName=other"):
@@ -230,7 +241,30 @@ def test_the_data_outlasts_a(vm, event):
     vm.finds(web.name, 1)
 
 
-# This comes last, because Kubernetes' own controllers pause for up to a minute afterwards.
+# These come last, because Kubernetes' own controllers pause for up to a minute afterwards.
+def test_agents_start_without_the_api_server_with_and_without_their_saved_addresses(vm):
+    api, web = App("api").start("node-1").expose(), App("web").start("node-1", "node-2")
+    vm.allow(web.name, api.name)
+    api.pod()
+    callers = web.pods()
+    address = kube.call(kube.path("services", "apps", api.name))["spec"]["clusterIP"]
+    url, files = f"http://{address}", sorted(kube.STATE.glob("node-*/lib/serai-kubernetes/*/addresses.json"))
+    for caller in callers:
+        caller.reaches(url, "api")
+    time.sleep(3)
+    with kube.api_server_away():
+        time.sleep(3)
+        files[1].unlink()
+        for node in (1, 2):
+            run(kube.HERE / "bed", "node", node, "pkill", "-KILL", "-f", "^serai agent.*-node=node-")
+        stays(lambda: [caller.call(url).text for caller in callers], ["api", "api"].__eq__, seconds=15)
+        vm.allow(web.name, api.name, "deny")
+        eventually(lambda: api.name not in callers[0].envoy("/clusters"), seconds=30, pause=0.5)
+        eventually(lambda: not any(caller.call(url).ok for caller in callers), seconds=10)
+    later = App("later", meshed=False).deploy(1)
+    kube.ready(later.namespace, f"app={later.name}", 1, seconds=120)
+
+
 def test_a_restart_of_the_api_server_removes_nothing(vm):
     with calls(vm, "a restart of the API server") as api:
         names = (api.name, synced(vm))

@@ -12,7 +12,10 @@ ports: {https: 8501, dns: -1}
 acl: {enabled: true, default_policy: deny}
 ui_config: {enabled: true}
 auto_encrypt:
-  dns_san: [serai-api.{{ $namespace }}.svc, serai-server.{{ $namespace }}.svc]
+  dns_san:
+    - serai-api.{{ $namespace }}.svc
+    - serai-api.{{ $namespace }}.svc.{{ .Values.clusterDomain | default "cluster.local" }}
+    - serai-server.{{ $namespace }}.svc
 auto_config:
   authorization:
     enabled: true

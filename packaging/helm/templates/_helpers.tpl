@@ -15,6 +15,27 @@
 {app.kubernetes.io/name: serai, app.kubernetes.io/component: {{ . }}}
 {{- end }}
 
+{{/* The metadata of a component's pods. Takes a list: the component, its values, and the chart's annotations. */}}
+{{- define "serai.podMetadata" -}}
+{{- $values := index . 1 -}}
+labels: {{ merge (include "serai.labels" (index . 0) | fromYaml) ($values.podLabels | default dict) | toJson }}
+{{- with merge (index . 2) ($values.podAnnotations | default dict) }}
+annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* Takes a list from the values. Its items continue a list of the chart. */}}
+{{- define "serai.items" -}}
+{{- range . }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* `--reuse-values` leaves out the values that an older chart did not have. So newer ones have their default here, too. */}}
+{{- define "serai.jobResources" -}}
+{{ (.Values.jobs).resources | default (dict "requests" (dict "cpu" "50m" "memory" "32Mi")) | toJson }}
+{{- end }}
+
 {{/* Service links would add variables that begin with SERAI_. */}}
 {{- define "serai.pod" -}}
 enableServiceLinks: false

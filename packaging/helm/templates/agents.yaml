@@ -5,7 +5,7 @@
 {{- $joinToken := .Values.externalServers.joinTokenSecret }}
 apiVersion: v1
 kind: ServiceAccount
-metadata: {name: serai-agent, namespace: {{ $namespace }}}
+metadata: {name: serai-agent, namespace: {{ $namespace }}, annotations: {{ .Values.agents.serviceAccountAnnotations | default dict | toJson }}}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -13,6 +13,7 @@ metadata: {name: serai-agent}
 rules:
   - {apiGroups: [""], resources: [pods], verbs: [get, list, watch]}
   - {apiGroups: [""], resources: [services], verbs: [list, watch]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
 ---
 {{ include "serai.binding" (list . "ClusterRole" "serai-agent") }}
 {{- if not .Values.agents.priorityClassName }}
@@ -76,10 +77,8 @@ spec:
   selector: {matchLabels: {{ $labels }}}
   template:
     metadata:
-      labels: {{ $labels }}
-      annotations:
-        checksum/configuration: {{ print $chart $values .Values.externalServers.ca | sha256sum | quote }}
-        kubectl.kubernetes.io/default-container: serai
+      {{- $notes := dict "checksum/configuration" (print $chart $values .Values.externalServers.ca | sha256sum) "kubectl.kubernetes.io/default-container" "serai" }}
+      {{- include "serai.podMetadata" (list "agent" .Values.agents $notes) | nindent 6 }}
     spec:
       serviceAccountName: serai-agent
       priorityClassName: {{ .Values.agents.priorityClassName | default "serai-agent" | quote }}
@@ -119,6 +118,7 @@ spec:
             - {name: CLUSTER_ID, valueFrom: {configMapKeyRef: {name: serai-ca, key: cluster-id}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            {{- include "serai.items" .Values.agents.extraEnv | indent 12 }}
           ports: [{name: https, containerPort: 8501}, {name: xds, containerPort: 8503}]
           resources: {{ toJson .Values.agents.resources }}
           volumeMounts:
@@ -127,6 +127,7 @@ spec:
             - {name: configuration, mountPath: /serai/configuration}
             - {name: dns, mountPath: /serai/dns}
             - {name: join, mountPath: /serai/join}
+            {{- include "serai.items" .Values.agents.extraVolumeMounts | indent 12 }}
       volumes:
         - {name: data, hostPath: {path: {{ quote .Values.agents.hostPath }}, type: DirectoryOrCreate}}
         - {name: tmp, emptyDir: {}}
@@ -142,3 +143,4 @@ spec:
               - serviceAccountToken: {audience: serai-nodes, expirationSeconds: 600, path: token}
               - configMap: {name: serai-ca}
               {{- end }}
+        {{- include "serai.items" .Values.agents.extraVolumes | indent 8 }}

@@ -3,9 +3,10 @@
 {{- $labels := include "serai.labels" "controller" }}
 {{- $sync := .Values.sync }}
 {{- $mesh := .Values.mesh }}
+{{- $own := .Values.controller | default dict }}
 apiVersion: v1
 kind: ServiceAccount
-metadata: {name: serai-controller, namespace: {{ $namespace }}}
+metadata: {name: serai-controller, namespace: {{ $namespace }}, annotations: {{ $own.serviceAccountAnnotations | default dict | toJson }}}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -22,7 +23,7 @@ rules:
     resources: [mutatingwebhookconfigurations]
     resourceNames: [serai]
     verbs: [get, list, watch, update]
-  - {apiGroups: [""], resources: [pods], verbs: [list]}
+  - {apiGroups: [""], resources: [pods, resourcequotas, limitranges], verbs: [list]}
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [serai-ca], verbs: [get, update]}
   {{- end }}
@@ -58,7 +59,8 @@ spec:
   strategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 0, maxSurge: 2}}
   selector: {matchLabels: {{ $labels }}}
   template:
-    metadata: {labels: {{ $labels }}}
+    metadata:
+      {{- include "serai.podMetadata" (list "controller" $own dict) | nindent 6 }}
     spec:
       serviceAccountName: serai-controller
       {{- include "serai.pod" . | nindent 6 }}
@@ -85,19 +87,24 @@ spec:
             {{- end }}
             - -certificate-lifetime={{ $mesh.certificateLifetime }}
             - -port=8443
-          env: [{name: HOSTNAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
+          env:
+            - {name: HOSTNAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            {{- include "serai.items" $own.extraEnv | indent 12 }}
           {{- if $mesh.enabled }}
           ports: [{name: webhook, containerPort: 8443}]
           # This must need no login: Helm creates the auth method after it has waited for the pods.
           readinessProbe: {httpGet: {scheme: HTTPS, port: 8443, path: /ready}, periodSeconds: 2, timeoutSeconds: 3}
           lifecycle: {preStop: {sleep: {seconds: 3}}}
           {{- end }}
-          resources: {requests: {cpu: 100m, memory: 100Mi}}
-          volumeMounts: [{name: login, mountPath: /serai}]
+          resources: {{ $own.resources | default (dict "requests" (dict "cpu" "100m" "memory" "100Mi")) | toJson }}
+          volumeMounts:
+            - {name: login, mountPath: /serai}
+            {{- include "serai.items" $own.extraVolumeMounts | indent 12 }}
       volumes:
         - name: login
           projected:
             sources:
               - serviceAccountToken: {audience: serai, expirationSeconds: 3600, path: token}
               - configMap: {name: serai-ca}
+        {{- include "serai.items" $own.extraVolumes | indent 8 }}
 {{- end }}

@@ -37,7 +37,7 @@ spec:
         - name: serai
           {{- include "serai.container" . | nindent 10 }}
           command: [serai, kubernetes, pull]
-          resources: {requests: {cpu: "0", memory: "0"}}
+          resources: {requests: {cpu: "0", memory: "0"}, limits: {{ ((.Values.jobs).resources).limits | default dict | toJson }}}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -61,5 +61,5 @@ spec:
         - name: serai
           {{- include "serai.container" . | nindent 10 }}
           command: [serai, kubernetes, pull, -release-namespace={{ .Release.Namespace }}]
-          resources: {requests: {cpu: 50m, memory: 32Mi}}
+          resources: {{ include "serai.jobResources" $ }}
 {{- end }}

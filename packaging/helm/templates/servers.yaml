@@ -4,7 +4,7 @@
 {{- $chart := include "serai.serverConfiguration" . | fromYaml | toJson }}
 {{- $values := .Values.servers.config | default dict | toJson }}
 {{- /* $pod covers all that restarts the servers. Kubernetes would stop a ready one while another is down. */}}
-{{- $pod := list $chart $values .Chart.Version (include "serai.pod" .) (include "serai.container" .) .Values.issuer.ca (pick .Values.servers "resources" "nodeSelector" "tolerations") | toJson | sha256sum }}
+{{- $pod := list $chart $values .Chart.Version (include "serai.pod" .) (include "serai.container" .) .Values.issuer.ca (pick .Values.servers "resources" "nodeSelector" "tolerations" "podLabels" "podAnnotations" "extraEnv" "extraVolumes" "extraVolumeMounts") | toJson | sha256sum }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "serai-server" }}
   {{- $ready := dig "status" "readyReplicas" 0 . | int }}
   {{- $restarts := ne $pod (dig "metadata" "annotations" "checksum/pod" "" .) }}
@@ -14,8 +14,7 @@
 {{- end }}
 apiVersion: v1
 kind: ServiceAccount
-metadata: {name: serai-server, namespace: {{ $namespace }}}
-automountServiceAccountToken: false
+metadata: {name: serai-server, namespace: {{ $namespace }}, annotations: {{ .Values.servers.serviceAccountAnnotations | default dict | toJson }}}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -74,8 +73,7 @@ spec:
   selector: {matchLabels: {{ $labels }}}
   template:
     metadata:
-      labels: {{ $labels }}
-      annotations: {checksum/configuration: {{ print $chart $values | sha256sum | quote }}}
+      {{- include "serai.podMetadata" (list "server" .Values.servers (dict "checksum/configuration" (print $chart $values | sha256sum))) | nindent 6 }}
     spec:
       serviceAccountName: serai-server
       terminationGracePeriodSeconds: 60
@@ -104,6 +102,7 @@ spec:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: CONSUL_HTTP_TOKEN_FILE, value: /serai/admin/token}
             {{- include "serai.issuerCA" . | nindent 12 }}
+            {{- include "serai.items" .Values.servers.extraEnv | indent 12 }}
           ports: [{name: rpc, containerPort: 8300}, {name: https, containerPort: 8501}]
           resources: {{ toJson .Values.servers.resources }}
           volumeMounts:
@@ -112,11 +111,13 @@ spec:
             - {name: configuration, mountPath: /serai/configuration}
             - {name: admin, mountPath: /serai/admin}
             - {name: join, mountPath: /serai/join}
+            {{- include "serai.items" .Values.servers.extraVolumeMounts | indent 12 }}
       volumes:
         - {name: tmp, emptyDir: {}}
         - {name: configuration, configMap: {name: serai-server}}
         - {name: admin, secret: {secretName: serai-admin, defaultMode: 0440}}
         - {name: join, secret: {secretName: serai-keys, defaultMode: 0440}}
+        {{- include "serai.items" .Values.servers.extraVolumes | indent 8 }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -56,7 +56,7 @@ spec:
             {{- with $external.ca }}
             - {{ print "-external-ca=" . | quote }}
             {{- end }}
-          resources: {requests: {cpu: 50m, memory: 32Mi}}
+          resources: {{ include "serai.jobResources" $ }}
 {{- /* Helm skips the later Job if the rollout takes too long. The early one gives way if the servers are down. */}}
 {{- range $name, $when := dict "serai-access-early" "pre-upgrade,pre-rollback" "serai-access" $after }}
 {{- with $ }}
@@ -98,7 +98,7 @@ spec:
             {{- end }}
           env:
             {{- include "serai.issuerCA" . | nindent 12 }}
-          resources: {requests: {cpu: 50m, memory: 32Mi}}
+          resources: {{ include "serai.jobResources" $ }}
           volumeMounts: [{name: login, mountPath: /serai}]
       volumes:
         - name: login

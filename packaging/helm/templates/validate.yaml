@@ -29,7 +29,7 @@ spec:
         - name: serai
           {{- include "serai.container" $ | nindent 10 }}
           command: [serai, validate, /serai]
-          resources: {requests: {cpu: 50m, memory: 32Mi}}
+          resources: {{ include "serai.jobResources" $ }}
           volumeMounts: [{name: configuration, mountPath: /serai}]
       volumes:
         - name: configuration
