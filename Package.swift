@@ -342,7 +342,7 @@ let modules: [Module] = [
         path: "FrontEnds/ACLRoutes",
         imports: [
             "Units", "TextFiles", "JSON", "Protocol", "Registry", "AccessPolicy", "Cryptography", "WebClient",
-            "ClusterAPI", "Authentication", "LocalAgent", "HTTPAPI",
+            "ClusterAPI", "Authentication", "LocalAgent", "HTTPAPI", "Threads",
         ],
         products: [nioCore, logging], testImports: ["APIFixtures"]),
     Module(

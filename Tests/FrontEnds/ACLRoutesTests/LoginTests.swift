@@ -143,6 +143,17 @@ import Units
         }
     }
 
+    @Test("An identity that fills a method leaves a reserve for the others")
+    func reserve() async {
+        let root = await self.access.bootstrap()
+        let limits = #","MaxTokens":2,"MaxTokenTTL":"1m","TokenNameFormat":"${value.service}""#
+        await self.method(TrustingProviders.jwt + limits, as: root)
+        var statuses: [Int] = []
+        for _ in 1...40 { statuses.append(await self.login().status) }
+        #expect(statuses == Array(repeating: 200, count: 2 + 32) + Array(repeating: 429, count: 6))
+        for name in ["api", "db", "api"] { #expect(await self.login(#"{"service":"\#(name)"}"#).status == 200) }
+    }
+
     // MARK: - Methods and rules
 
     @Test("A method is shown as it was written, with its secrets only to those who may change it")

@@ -181,13 +181,20 @@ private struct Login {
         let (method, registry) = try await self.api.loginMethod(name, isInBrowser: isInBrowser)
         // A browser's code works only once, so a repeated request must not use it again.
         if self.request.number != nil, let response = try await self.reply(method) { return response }
-        try self.refuseTooMany(method, registry)
+        let isFull: Bool = try self.isFull(method, registry)
+        if isFull, !LoginReserve.exists(for: method) { throw .tooManyTokens(method) }
         let identity: ProvenIdentity
         do throws(LoginFailure) { identity = try await prove(self.logins.identities, method) } catch {
             self.request.auditNote?.refuse()
             throw APIError(error)
         }
         let token = try await self.token(for: identity, method)
+        let hasRoom: Bool = self.logins.reserve.withLock { reserve in
+            reserve.releaseExpired(at: token.createTime)
+            // The name ends with a part of the accessor.
+            return !isFull || reserve.take(for: String(token.name.dropLast(8)), of: method, at: token.createTime)
+        }
+        if !hasRoom { throw .tooManyTokens(method) }
         let (secrets, secret) = (try self.api.server.tokenSecrets, randomUUID(self.api.surroundings))
         _ = try await self.api.write(self.request, needs: nil) { documents throws(ClusterError) in
             try await documents.put(try token.sealed(secret, secrets).document, ifModifiedAt: 0)
@@ -198,15 +205,11 @@ private struct Login {
         return response
     }
 
-    private func refuseTooMany(_ method: AuthMethod, _ registry: Registry) throws(APIError) {
+    private func isFull(_ method: AuthMethod, _ registry: Registry) throws(APIError) -> Bool {
         guard let callers = self.api.serverCallers else { throw APIError(401, "ACL support disabled") }
-        let isFull: Bool = callers.logins.withLock {
+        return callers.logins.withLock {
             $0.isFull(method.createIndex, most: method.tokenLimit, in: registry, at: SystemClock.wallTime())
         }
-        if !isFull { return }
-        throw APIError(
-            429, "auth method \"\(method.name)\" has \(method.tokenLimit) tokens, which is its MaxTokens",
-            retryAfter: 30)
     }
 
     private func token(for identity: ProvenIdentity, _ method: AuthMethod) async throws(APIError) -> AccessToken {
@@ -252,6 +255,12 @@ private struct Login {
 }
 
 extension APIError {
+    fileprivate static func tooManyTokens(_ method: AuthMethod) -> APIError {
+        APIError(
+            429, "auth method \"\(method.name)\" has \(method.tokenLimit) tokens, which is its MaxTokens",
+            retryAfter: 30)
+    }
+
     fileprivate init(_ failure: LoginFailure) {
         self.init(failure.kind.status, failure.text, retryAfter: failure.kind == .unavailable ? 5 : nil)
     }

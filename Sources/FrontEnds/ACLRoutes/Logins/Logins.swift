@@ -9,6 +9,7 @@ import Synchronization
 final class Logins: Sendable {
     /// Checks the credentials.
     let identities: any IdentityProviders
+    let reserve: Mutex<LoginReserve> = Mutex(LoginReserve())
 
     init(_ identities: any IdentityProviders) { self.identities = identities }
 }
