@@ -91,6 +91,9 @@ let modules: [Module] = [
         testImports: ["Protocol", "HCL"], optimized: false),
     Module(path: "Mesh/MeshAddresses", tested: false),
     Module(path: "Kubernetes/KubeMapping", imports: ["JSON", "MeshAddresses", "Units"], optimized: false),
+    Module(
+        path: "Kubernetes/KubeResources", imports: ["HCL", "JSON", "KubeMapping", "MeshPolicy", "Units"],
+        optimized: false),
     Module(path: "Cluster/Dialing", imports: ["Units"]),
     // I/O
     Module(path: "System/Files", imports: ["Units"], products: [swiftSystem]),
@@ -423,7 +426,8 @@ let modules: [Module] = [
     Module(
         path: "Kubernetes/KubeController",
         imports: [
-            "APIClient", "Certificates", "Cryptography", "JSON", "KubeClient", "KubeMapping", "Units", "WebServer",
+            "APIClient", "Certificates", "Cryptography", "JSON", "KubeClient", "KubeMapping", "KubeResources",
+            "MeshPolicy", "Units", "WebServer",
         ], products: [nioCore, nioSSL, logging], testImports: ["AccessPolicy", "Filter"], optimized: false),
     // whole
     Module(
@@ -459,7 +463,7 @@ let modules: [Module] = [
         path: "Program/MeshCommands",
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent",
-            "SidecarProxy",
+            "SidecarProxy", "KubeResources",
             "AgentConfig", "Terminal", "Files", "APIAnswers",
         ], products: [arguments, nioCore, nioPosix, logging], optimized: false),
     Module(
@@ -478,8 +482,9 @@ let modules: [Module] = [
     Module(
         path: "Kubernetes/KubeCommands",
         imports: [
-            "APIClient", "Agent", "Files", "KubeClient", "KubeController", "KubeMapping", "KubeSidecar", "Terminal",
-            "Units",
+            "APIClient", "Agent", "Files", "JSON", "KubeClient", "KubeController", "KubeMapping", "KubeResources",
+            "KubeSidecar",
+            "Terminal", "Units",
         ], products: [nioCore, logging, arguments], tested: false, optimized: false),
     Module(
         path: "Program/serai",

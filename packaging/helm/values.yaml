@@ -28,8 +28,9 @@ servers:
   # Servers share a node only if they must. Give them three nodes, or the loss of one can stop all writes.
   nodeSelector: {}
   tolerations: []
-  resources:
-    requests: {cpu: 100m, memory: 128Mi}
+  resources: {requests: {cpu: 100m, memory: 128Mi}}
+  # LoadBalancer or NodePort lets other sites reach port 8300. It takes annotations and loadBalancerSourceRanges, too.
+  service: {type: ""}
   # More keys of Serai's configuration, such as {log_level: debug}. They go into a ConfigMap.
   config: {}
   # `agents` and `controller` take these six, too. The lists have the form that a pod has.
@@ -47,18 +48,15 @@ agents:
   maxUnavailable: 1
   # Empty: the chart's own class, just below those of Kubernetes.
   priorityClassName: ""
-  resources:
-    requests: {cpu: 50m, memory: 64Mi}
+  resources: {requests: {cpu: 50m, memory: 64Mi}}
   config: {}
 
 controller:
-  resources:
-    requests: {cpu: 100m, memory: 100Mi}
+  resources: {requests: {cpu: 100m, memory: 100Mi}}
 
-# The Jobs that Helm runs.
+# The operator, and the Jobs that Helm runs.
 jobs:
-  resources:
-    requests: {cpu: 50m, memory: 32Mi}
+  resources: {requests: {cpu: 50m, memory: 32Mi}}
 
 # With addresses, the chart starts no servers.
 externalServers:
@@ -89,5 +87,13 @@ mesh:
   enabled: true
   # The default for pods. Transparent mode adds an init container with NET_ADMIN.
   transparent: true
+  # Custom resources: `install` their CRDs, use `existing` ones, or "off".
+  resources: install
   # The lifetime of the webhook's certificate. The controller renews it.
   certificateLifetime: 24h
+
+meshGateway:
+  replicas: 0
+  service: {type: LoadBalancer}
+  # The host at which other sites reach that Service. Empty: its load balancer, or each pod's node.
+  address: ""

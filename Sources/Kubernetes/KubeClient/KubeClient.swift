@@ -65,13 +65,16 @@ public struct KubeClient: Sendable {
         return try await self.send("PATCH", path, body: patch, type: "application/\(kind)-patch+json", timeout: timeout)
     }
 
-    /// Creates an Event that `kubectl describe` shows with an object of the core API.
-    public func warn(of object: ObjectMeta, kind: String, reason: String, message: String) async throws {
+    /// Creates an Event that `kubectl describe` shows with the object.
+    public func warn(
+        of object: ObjectMeta, apiVersion: String = "v1", kind: String, reason: String, message: String
+    ) async throws {
         let now: JSONValue = .string(RFC3339.format(second: Int(Date().timeIntervalSince1970)))
         let event: [String: JSONValue] = [
             "metadata": JSONValue(texts: ["generateName": object.name + "-"]),
             "involvedObject": JSONValue(texts: [
-                "apiVersion": "v1", "kind": kind, "namespace": object.namespace, "name": object.name, "uid": object.uid,
+                "apiVersion": apiVersion, "kind": kind, "namespace": object.namespace, "name": object.name,
+                "uid": object.uid,
             ]),
             "type": .string("Warning"), "reason": .string(reason), "message": .string(String(message.prefix(1000))),
             "source": JSONValue(texts: ["component": "serai"]), "count": JSONValue(integer: 1),

@@ -19,22 +19,32 @@ public enum MountedFile {
     }
 }
 
-/// A client that trusts the CAs in a mounted file. It is made anew when the file changes.
+/// A client that trusts certain CAs. It is made anew when they change.
 public final class Trusting<Client: Sendable>: Sendable {
-    private let path: String
+    private let source: String
+    private let read: @Sendable () async throws -> String
     private let make: @Sendable (TLSConfiguration) throws -> Client
     private let last: Mutex<(pem: String, client: Client)?> = Mutex(nil)
 
-    public init(caFile: String, _ make: @escaping @Sendable (TLSConfiguration) throws -> Client) {
-        self.path = caFile
+    /// - Parameter source: where `read` gets the PEM, for errors.
+    public init(
+        _ source: String, read: @escaping @Sendable () async throws -> String,
+        _ make: @escaping @Sendable (TLSConfiguration) throws -> Client
+    ) {
+        self.source = source
+        self.read = read
         self.make = make
     }
 
+    public convenience init(caFile: String, _ make: @escaping @Sendable (TLSConfiguration) throws -> Client) {
+        self.init(caFile, read: { try await MountedFile.read(caFile) }, make)
+    }
+
     public func client() async throws -> Client {
-        let pem: String = try await MountedFile.read(self.path)
+        let pem: String = try await self.read()
         if let last = self.last.withLock({ $0 }), last.pem == pem { return last.client }
         guard let roots = try? NIOSSLCertificate.fromPEMBytes(Array(pem.utf8)) else {
-            throw MountedFile.Missing(description: "\(self.path) has no certificate in PEM")
+            throw MountedFile.Missing(description: "\(self.source) has no certificate in PEM")
         }
         var tls: TLSConfiguration = .makeClientConfiguration()
         tls.acceptKeysOfGo()

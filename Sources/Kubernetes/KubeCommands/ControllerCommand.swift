@@ -4,13 +4,14 @@ import FoundationEssentials
 import KubeClient
 import KubeController
 import KubeMapping
+import KubeResources
 import Logging
 import Terminal
 import Units
 
 struct ControllerCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "controller", abstract: "Syncs Services into the catalog, and injects sidecars")
+        commandName: "controller", abstract: "Syncs Services and custom resources, and injects sidecars")
 
     enum Sync: String, CaseIterable, ExpressibleByArgument {
         case all, annotated, off
@@ -38,6 +39,10 @@ struct ControllerCommand: AsyncParsableCommand {
     var nodeTTL: String = "5m"
     @Option(name: .customLong("mesh"), help: .init("The default mode of sidecars.", valueName: "mode"))
     var mesh: Mesh = .off
+    @Option(name: .customLong("resources"), help: .init("Whether to sync custom resources.", valueName: "bool"))
+    var hasResources: Bool = false
+    @Option(name: .customLong("datacenter"), help: .init("With -resources: that of the agents.", valueName: "name"))
+    var datacenter: String = "dc1"
     @Option(name: .customLong("image"), help: .init("Serai's image, for meshed pods.", valueName: "image"))
     var image: String = ""
     @Option(name: .customLong("envoy-image"), help: .init("Envoy's image.", valueName: "image"))
@@ -64,12 +69,21 @@ struct ControllerCommand: AsyncParsableCommand {
         let settings = CatalogSync.Settings(
             clusterName: self.clusterName, namespace: self.namespace, identity: pod, grants: grants,
             syncsByDefault: self.sync == .all, nodeTTL: try Self.duration(self.nodeTTL, "node-ttl", "1s", "24h"))
+        let planner = ResourcePlanner(
+            permissions: ResourcePermissions(grants: grants, releaseNamespace: self.namespace),
+            datacenter: self.datacenter, clusterName: self.clusterName)
+        let resources: ResourceSync? =
+            self.hasResources
+            ? ResourceSync(planner, namespace: self.namespace, identity: pod, kube: kube, serai: login, logger: logger)
+            : nil
         let sync: CatalogSync? =
-            self.sync == .off ? nil : CatalogSync(settings, kube: kube, serai: login, logger: logger)
+            self.sync == .off
+            ? nil : CatalogSync(settings, resources: resources, kube: kube, serai: login, logger: logger)
         let webhook: Webhook? = self.mesh == .off ? nil : Webhook(try self.webhook(grants), kube: kube, logger: logger)
         let running: Task<Void, any Error> = Task {
             try await withThrowingDiscardingTaskGroup { group in
                 group.addTask { await sync?.run() }
+                group.addTask { await resources?.run() }
                 group.addTask { try await webhook?.run() }
             }
         }

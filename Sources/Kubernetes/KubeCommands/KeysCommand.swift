@@ -4,6 +4,7 @@ import KubeClient
 import KubeController
 import Logging
 
+/// The chart of 0.5.0 runs this in a Job.
 struct KeysCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "keys", abstract: "Creates the chart's keys and tokens, unless they exist")

@@ -1,6 +1,7 @@
 import Agent
 import ArgumentParser
 import FoundationEssentials
+import KubeMapping
 import KubeSidecar
 import Logging
 import NIOCore
@@ -17,13 +18,28 @@ struct SidecarCommand: AsyncParsableCommand {
         NIOSingletons.blockingPoolThreadCountSuggestion = 1
         let logger: Logger = LogText.logger(label: "sidecar")
         do {
-            let sidecar = Sidecar(of: try MeshedPod(environment: ProcessInfo.processInfo.environment), logger: logger)
-            let running: Task<Void, any Error> = Task { try await sidecar.run() }
+            let running: Task<Void, any Error> = Task { try await Self.serve(logger: logger) }
             let signals = Signals { _ in running.cancel() }
             defer { withExtendedLifetime(signals) {} }
-            try await running.value
+            let result: Result<Void, any Error> = await running.result
+            if !running.isCancelled { try result.get() }
         } catch {
             throw CommandFailure("Error! \(error)")
+        }
+    }
+
+    private static func serve(logger: Logger) async throws {
+        let environment: [String: String] = ProcessInfo.processInfo.environment
+        var pod = try MeshedPod(environment: environment)
+        guard let locator = try GatewayLocator(of: pod, environment: environment, logger: logger) else {
+            return try await Sidecar(of: pod, logger: logger).run()
+        }
+        let entrance: GatewayEntrance = try await locator.entrance()
+        pod.entrance = entrance
+        let gateway = Sidecar(of: pod, logger: logger)
+        try await withThrowingDiscardingTaskGroup { group in
+            group.addTask { try await locator.demandSameEntrance(as: entrance) }
+            group.addTask { try await gateway.run() }
         }
     }
 }

@@ -17,6 +17,10 @@ public struct MeshedPod: Sendable {
     let namespace: String
     let uid: String
     let address: String
+    /// Only a mesh gateway has one.
+    public var entrance: GatewayEntrance?
+    /// True if callers can reach the application around the sidecar.
+    var isOpen: Bool = false
 
     public init(environment: [String: String]) throws {
         func value(_ name: String) throws -> String {
@@ -39,7 +43,7 @@ public struct MeshedPod: Sendable {
     }
 
     var instanceID: String { PodInstance.id(service: self.plan.service, uid: self.uid) }
-    var proxyID: String { self.instanceID + "-sidecar-proxy" }
+    var proxyID: String { self.entrance == nil ? self.instanceID + "-sidecar-proxy" : self.instanceID }
 
     /// The agent's name or address, without port and brackets.
     var agentHost: String {
@@ -49,20 +53,43 @@ public struct MeshedPod: Sendable {
 
     /// The body for `/v1/agent/service/register`. Checks keep their status when it is sent again.
     public var registration: JSONValue {
-        let meta: [String: String] = self.plan.meta.mapValues(self.expanded)
+        var meta: [String: String] = self.plan.meta.mapValues(self.expanded)
             .merging(PodInstance.meta(namespace: self.namespace, name: self.name, uid: self.uid)) { _, own in own }
+        // `serai doctor` reports an instance with this key. An instance may have 64.
+        if self.isOpen, meta.count < 64 { meta["open-port"] = String(self.plan.port) }
         // The status must outlast any outage of the API server.
         let check: [String: String] = [
             "CheckID": PodInstance.checkID(of: self.instanceID), "Name": "The pod is ready", "TTL": "87600h",
             "Status": "critical",
         ]
         let tags: [JSONValue] = self.plan.tags.map { JSONValue.string(self.expanded($0)) }
-        let fields: [String: JSONValue] = [
+        var fields: [String: JSONValue] = [
             "ID": .string(self.instanceID), "Name": .string(self.plan.service), "Address": .string(self.address),
             "Port": JSONValue(integer: self.plan.port), "Tags": .array(tags), "Meta": JSONValue(texts: meta),
-            "Check": JSONValue(texts: check), "Connect": JSONValue(["SidecarService": self.sidecar]),
+            "Check": JSONValue(texts: check),
         ]
+        if let entrance {
+            fields.merge(self.gateway(at: entrance)) { $1 }
+        } else {
+            fields["Connect"] = JSONValue(["SidecarService": self.sidecar])
+        }
         return JSONValue(fields)
+    }
+
+    private func gateway(at entrance: GatewayEntrance) -> [String: JSONValue] {
+        func place(_ host: String, _ port: Int) -> JSONValue {
+            JSONValue(["Address": .string(host), "Port": JSONValue(integer: port)])
+        }
+        // Without a host, the address for peers has that of `wan`.
+        let tagged: [String: JSONValue] = [
+            "wan": place(entrance.host, entrance.datacenterPort), "peering": place("", entrance.peerPort),
+        ]
+        let bound = JSONValue(["peering": place(self.address, GatewayEntrance.peerListenerPort)])
+        return [
+            "Kind": .string("mesh-gateway"), "Port": JSONValue(integer: SidecarPlan.inboundPort),
+            "TaggedAddresses": JSONValue(tagged),
+            "Proxy": JSONValue(["Config": JSONValue(["envoy_gateway_bind_addresses": bound])]),
+        ]
     }
 
     private func expanded(_ text: String) -> String { text == "$POD_NAME" ? self.name : text }

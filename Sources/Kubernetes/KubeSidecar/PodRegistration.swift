@@ -14,6 +14,7 @@ public final class PodRegistration: Sendable {
     private let logger: Logger
     private let wasSent = Atomic<Bool>(false)
     private let wasAccepted = Atomic<Bool>(false)
+    private let isOpen = Atomic<Bool>(false)
 
     /// - Parameter token: the one that `agent` uses at present.
     public init(
@@ -27,6 +28,9 @@ public final class PodRegistration: Sendable {
 
     var hasSucceeded: Bool { self.wasAccepted.load(ordering: .acquiring) }
 
+    /// The registration says so within 10 s.
+    func noteOpenPort() { self.isOpen.store(true, ordering: .relaxed) }
+
     /// Runs until it is cancelled. One request always waits at the agent, so an agent that vanishes in silence is noticed.
     /// - Parameter reconnect: gets the token when it is new, and when an agent answers again. Streams from before may be dead.
     ///   They are left alone during an outage, because only DNS may have failed.
@@ -36,6 +40,7 @@ public final class PodRegistration: Sendable {
         var outage = Outage("registering the pod at its agent", logger: self.logger)
         var announced: String?
         var registered: String?
+        var pod: MeshedPod = self.pod
         var hash: String = ""
         var losses: Int = 0
         while !Task.isCancelled {
@@ -43,8 +48,9 @@ public final class PodRegistration: Sendable {
             do {
                 let token: String = try await self.token()
                 hasToken = true
+                if !pod.isOpen, self.isOpen.load(ordering: .relaxed) { (pod.isOpen, registered) = (true, nil) }
                 if token != registered {
-                    try await self.register()
+                    try await self.register(pod)
                     (registered, hash) = (token, "")
                 }
                 guard let newest: String = try await self.watch(after: hash) else {
@@ -79,11 +85,11 @@ public final class PodRegistration: Sendable {
         return refusal.cause == .permissionDenied
     }
 
-    private func register() async throws {
+    private func register(_ pod: MeshedPod) async throws {
         try Task.checkCancellation()
         self.wasSent.store(true, ordering: .releasing)
         _ = try await self.agent.demand(
-            .PUT, "/v1/agent/service/register", body: self.pod.registration.encoded(), timeout: .seconds(15),
+            .PUT, "/v1/agent/service/register", body: pod.registration.encoded(), timeout: .seconds(15),
             failing: "The agent refuses \(self.pod.instanceID)")
     }
 

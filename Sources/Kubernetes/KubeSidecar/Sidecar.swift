@@ -71,6 +71,7 @@ public final class Sidecar: Sendable {
             group.addTask { try await self.stayRegistered() }
             group.addTask { try await self.superviseEnvoy() }
             group.addTask { try await Self.collectOrphans() }
+            group.addTask { try await self.reportOpenPort() }
             defer { group.cancelAll() }
             return await group.nextResult()
         }
@@ -88,6 +89,26 @@ public final class Sidecar: Sendable {
             await self.login.logOut()
         }
         await leaving.value
+    }
+
+    /// Without redirection, only the application's choice of an address keeps callers from going around the sidecar.
+    private func reportOpenPort() async throws {
+        let port: Int = self.pod.plan.port
+        var isWatching: Bool = !self.pod.plan.isTransparent && port != 0
+        var pause: Duration = .seconds(2)
+        while true {
+            try await Task.sleep(for: pause)
+            pause = min(pause * 2, .seconds(600))
+            guard isWatching else { continue }
+            isWatching = try await NIOThreadPool.singleton.runIfActive {
+                !ListeningSockets.tables.contains { ListeningSockets.isOpen(port, in: OpenFile.text(of: $0) ?? "") }
+            }
+            if isWatching { continue }
+            self.registration.noteOpenPort()
+            self.logger.warning(
+                "callers can reach the application without an intention: let it listen on 127.0.0.1, or use transparent mode",
+                metadata: ["port": "\(port)"])
+        }
     }
 
     /// Process 1 inherits what `kubectl exec` leaves behind.

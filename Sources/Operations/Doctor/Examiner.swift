@@ -38,7 +38,8 @@ public final class Examiner: Sendable {
         self.check = check
         self.authority = authority
         let sync: Check = { $0?.syncRemarks ?? Remarks() }
-        self.checks = checks + [sync]
+        let pods: Check = { $0?.podRemarks ?? Remarks() }
+        self.checks = checks + [sync, pods]
         // The log may have a disk of its own.
         self.machine = MachineTests(folder: "\(check.folder)/raft")
     }

@@ -3,6 +3,7 @@ import APIClient
 import ArgumentParser
 import Files
 import HCL
+import KubeResources
 import MeshPolicy
 import NIOCore
 import Terminal
@@ -72,7 +73,24 @@ extension APIClient {
         let found: [String] =
             ConfigEntry.interruptions(from: old, to: new, defaults: defaults) + limits
             + (new?.extensionWarnings(after: old) ?? [])
-        return kind == .serviceIntentions && !found.isEmpty ? await self.revocationWarnings(name.name) : found
+        let closed: [String] =
+            kind == .serviceIntentions && !found.isEmpty ? await self.revocationWarnings(name.name) : found
+        return closed + (old.flatMap(Self.undoWarning).map { [$0] } ?? [])
+    }
+
+    private static func undoWarning(_ entry: ConfigEntry) -> String? {
+        entry.meta[OwnerKey.resource].map {
+            "the resource \($0.printable) of Kubernetes owns this entry, and its controller will undo the change"
+        }
+    }
+
+    func warnOfResource(owning destination: String) async {
+        let path: String = "/v1/config/service-intentions/" + PercentEncoding.of(destination)
+        guard let reply = try? await self.send(.GET, path, timeout: .seconds(2)), reply.status == 200,
+            let entry = try? ConfigEntry(unvalidated: HCLDocument.parse(reply.body, syntax: .json, file: path)),
+            let warning: String = Self.undoWarning(entry)
+        else { return }
+        Output.error("Warning: \(warning)")
     }
 
     /// What Envoy can't do when a caller loses its access.

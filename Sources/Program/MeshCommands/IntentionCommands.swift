@@ -148,7 +148,10 @@ struct IntentionCreate: AsyncParsableCommand {
             if intention.Action == "deny" { await client.warnOfRevocation(at: intention.DestinationName) }
         }
         self.api.showAllDone()
-        for destination in destinations.sorted() { await client.warnOfOutdatedProxies(of: destination) }
+        for destination in destinations.sorted() {
+            await client.warnOfResource(owning: destination)
+            await client.warnOfOutdatedProxies(of: destination)
+        }
     }
 
     private func intention(in body: Data) throws -> IntentionRow {
@@ -214,6 +217,8 @@ struct IntentionDelete: AsyncParsableCommand {
         let client = try self.api.client()
         let found: AgentReply = try await IntentionPath.find(self.arguments, client)
         let failing = "Error deleting the intention"
+        // The entry ends with its last intention.
+        if let old = try? found.decoded(IntentionRow.self) { await client.warnOfResource(owning: old.DestinationName) }
         if self.arguments.count == 1 {
             try await client.demand(
                 .DELETE, "\(IntentionPath.all)/\(PercentEncoding.of(self.arguments[0]))", failing: failing

@@ -6,7 +6,7 @@ import Terminal
 // What `connect envoy` and `connect redirect-traffic` do, for a program that supervises Envoy itself.
 
 extension EnvoyBootstrap {
-    /// The configuration of a registered sidecar. It has no token and no CA: whoever serves `socket` adds them.
+    /// The configuration of a registered proxy. It has no token and no CA: whoever serves `socket` adds them.
     public static func ofSidecar(_ id: String, at client: APIClient, socket: String) async throws -> EnvoyBootstrap {
         let agent = EnvoyAgent(client: client)
         let about: EnvoyAgent.About = try await agent.about()
@@ -16,6 +16,7 @@ extension EnvoyBootstrap {
             proxyID: id, service: proxy.source, datacenter: about.datacenter, agent: .socket(path: socket))
         settings.config = EnvoySetting.merged(
             proxy.Proxy?.config.mapValues(EnvoySetting.init(json:)) ?? [:], over: shared)
+        if proxy.gateway != nil { settings.memory = EnvoyMemory.forGateway }
         for text in proxy.unheard(settings.config) + settings.withoutEffect { Output.error("\(id): \(text)") }
         return settings
     }

@@ -18,7 +18,10 @@ import releases
 from beside import Machine
 
 #: This order needs the fewest installations.
-ORDER = ["beliefs", "sync", "guide", "outside", "catalog", "mesh", "transparent", "services", "restarts"]
+ORDER = [
+    "beliefs", "sync", "guide", "outside", "releases", "catalog", "mesh", "transparent", "services", "resources",
+    "platform", "sites", "operator", "restarts",
+]  # fmt: skip
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

@@ -26,10 +26,15 @@ PREFIX = "consul.hashicorp.com/"
 HOPELESS = {"ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "InvalidImageName", "RunContainerError"}
 GROUPS = {
     "deployments": "apps", "daemonsets": "apps", "statefulsets": "apps", "jobs": "batch",
-    "endpointslices": "discovery.k8s.io", "leases": "coordination.k8s.io",
+    "endpointslices": "discovery.k8s.io", "leases": "coordination.k8s.io", "ingresses": "networking.k8s.io",
     "clusterrolebindings": "rbac.authorization.k8s.io", "mutatingwebhookconfigurations": "admissionregistration.k8s.io",
     "flowschemas": "flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations": "flowcontrol.apiserver.k8s.io",
 }  # fmt: skip
+RESOURCE_VERSION = "consul.hashicorp.com/v1alpha1"
+#: The plural of each custom resource, by its kind.
+RESOURCES = {
+    one["kind"]: one["plural"] for one in json.loads((HERE.parents[2] / "packaging/helm/resources.json").read_text())
+}
 #: The paths of what the present test has created. A file, so that the next run can delete them.
 CREATED = STATE / "created"
 
@@ -52,6 +57,8 @@ def kubectl(*words: object) -> str:
 
 def path(kind: str, namespace: str = "", name: str = "") -> str:
     group = f"/apis/{GROUPS[kind]}/v1" if kind in GROUPS else "/api/v1"
+    if kind in RESOURCES.values():
+        group = f"/apis/{RESOURCE_VERSION}"
     return "/".join(filter(None, [group, namespace and f"namespaces/{namespace}", kind, name]))
 
 
@@ -69,11 +76,17 @@ def call(place: str, method: str = "GET", body: object = None) -> Any:
     return answer.json()
 
 
-def create(kind: str, namespace: str, name: str, meta: dict[str, Any] | None = None, **fields: object) -> Any:
+def create(kind: str, namespace: str, name: str, /, meta: dict[str, Any] | None = None, **fields: object) -> Any:
     """The object lasts until `tidy`."""
     with CREATED.open("a") as file:
         print(path(kind, namespace, name), file=file)
     return call(path(kind, namespace), "POST", {"metadata": {"name": name, **(meta or {})}, **fields})
+
+
+def resource(kind: str, namespace: str, name: str, meta: dict[str, Any] | None = None, **spec: object) -> str:
+    """Creates a custom resource, and returns its path."""
+    create(RESOURCES[kind], namespace, name, meta, apiVersion=RESOURCE_VERSION, kind=kind, spec=spec)
+    return path(RESOURCES[kind], namespace, name)
 
 
 def tidy() -> None:

@@ -108,6 +108,9 @@ def wipe() -> None:
     INSTALLED.unlink(missing_ok=True)
     kube.tidy()
     run("helm", "uninstall", "serai", "-n", "serai", "--no-hooks", "--ignore-not-found")
+    # Rendered manifests have no release.
+    rendered = run("helm", "template", "serai", CHART, "-n", "serai").stdout
+    run("kubectl", "delete", "--ignore-not-found", "--wait=false", "-f", "-", stdin=rendered)
     kube.kubectl("delete", "deployments,jobs,pods", "-A", "--all", "--now")
     kube.kubectl("delete", "persistentvolumeclaims", "-A", "--all")
     kube.kubectl("delete", "namespace", "serai", "shop", "--ignore-not-found")
@@ -136,8 +139,12 @@ def install(flags: str = "") -> None:
     forward_dns()
 
 
+def upgrade(*flags: object) -> str:
+    return run("helm", "upgrade", "serai", CHART, "-n", "serai", "--reuse-values", *flags, timeout=330).stdout
+
+
 def wait() -> None:
-    for component, count in {"server": 3, "agent": 2, "controller": 2}.items():
+    for component, count in {"server": 3, "agent": 2, "controller": 2, "operator": 1}.items():
         kube.ready("serai", COMPONENT + component, count, seconds=60)
 
 
@@ -175,12 +182,17 @@ class Usual:
             install()
             INSTALLED.write_text(fingerprint())
         wait()
+        machine = self.join()
+        self.has_failed = False
+        return machine
+
+    def join(self) -> Machine:
+        """Starts the machine's agent for the release that runs."""
         if not self.machine:
             machine = Machine("vm", secret("serai-admin"))
             (token := machine.folder / "join.token").touch(0o600)
             token.write_text(at_server("cluster", "token", "-role", "agent"))
             self.machine = machine.start("-retry-join=serai-server.serai.svc.cluster.local", "-join-token-file", token)
-        self.has_failed = False
         return self.machine
 
     def stop(self) -> None:

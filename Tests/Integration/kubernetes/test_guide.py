@@ -60,9 +60,10 @@ def test_the_guide_from_install_to_uninstall():
     kube.figure("helm install", time.monotonic() - begun, "s")
     for name in ("serai-server-0", "serai-server-1", "serai-server-2", "node-1", "node-2"):
         assert any(line.startswith(name) and "alive" in line for line in members.splitlines()), members
-    assert kube.ask("/openid/v1/jwks", token="").status in (401, 403), "the servers need no anonymous access"
+    assert request(kube.API + "/openid/v1/jwks", tls=kube.TLS).status == 403, "the servers need no anonymous access"
     releases.forward_dns(shell(PAGE.block("get service serai-dns").code))
     shell(PAGE.block("create deployment files").replacing(BUSYBOX).code)
+    releases.write("intentions.yaml", PAGE.block("kind: ServiceIntentions").code)
     shell(PAGE.block("apply -f shop.yaml").code, seconds=60)
     says_api(PAGE.block("http://127.0.0.1:9000/hostname"))
     kube.figure("from helm install to a call between two meshed pods", time.monotonic() - begun, "s", most=120)
@@ -85,7 +86,7 @@ def test_the_guide_from_install_to_uninstall():
 
     before = kube.call(AUTHORITY)["data"]
     shell(PAGE.block("rotate-key").code)
-    assert kube.call(AUTHORITY)["data"] != before
+    eventually(lambda: kube.call(AUTHORITY)["data"] != before, what="the operator renews the CA", seconds=20)
     says_api(PAGE.block("http://api/hostname"))
 
     kube.kubectl("-n", "shop", "delete", "pod", "web", "api", "--now")
@@ -94,6 +95,5 @@ def test_the_guide_from_install_to_uninstall():
 
     # New keys would not fit the old volumes.
     kube.call(kube.path("secrets", "serai", "serai-keys"), "DELETE")
-    with pytest.raises(Failed):
+    with pytest.raises(Failed, match="serai-keys is missing"):
         shell(PAGE.block("--create-namespace").code)
-    assert "serai-keys is missing" in kube.kubectl("-n", "serai", "logs", "job/serai-keys")

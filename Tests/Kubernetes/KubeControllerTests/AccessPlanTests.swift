@@ -10,6 +10,7 @@ import Units
     private static let namespaces: [String] = ["shop", "shop-2", "serai"]
     private static let accounts: [String] = [
         "web", "web-2", "my-web", "consul", "consul-2", "web-sidecar-proxy", "web-sidecar-proxy-2", "serai-controller",
+        "mesh-gateway",
     ]
 
     @Test func bindingRulesAndRevocationsAgreeWithTheGrants() throws {
@@ -22,8 +23,13 @@ import Units
             }
             let grants = NameGrants(patterns)
             let syncs: Bool = round % 2 == 0
-            let plan = AccessPlan(clusterName: "one", namespace: "serai", grants: grants, syncs: syncs)
-            for rule in plan.rules { #expect(rule.method == (rule.bindType == "policy" ? "one_sync" : "one")) }
+            let (hasResources, hasGateway) = (round % 3 == 0, round % 7 < 3)
+            let plan = AccessPlan(
+                clusterName: "one", namespace: "serai", grants: grants, syncs: syncs, hasResources: hasResources,
+                hasGateway: hasGateway)
+            for rule in plan.rules {
+                #expect(rule.method == (rule.bindName == "${value.account}" ? "one" : "one_sync"))
+            }
             let filters: [(type: String, filter: RowFilter<ProvenIdentity>)] = try plan.rules.map { rule in
                 (type: rule.bindType, filter: try AuthMethodSettings.Kind.jwt.filter(rule.selector))
             }
@@ -31,8 +37,10 @@ import Units
                 for account in Self.accounts {
                     let identity = ProvenIdentity(values: ["namespace": namespace, "account": account])
                     let bound: [String] = filters.filter { $0.filter.admits(identity) }.map { $0.type }
-                    let isGranted: Bool = grants.allows(account, in: namespace)
-                    let isController: Bool = syncs && namespace == "serai" && account == "serai-controller"
+                    let isGateway = hasGateway && namespace == "serai" && account == "mesh-gateway"
+                    let isGranted: Bool = grants.allows(account, in: namespace) || isGateway
+                    let isController: Bool =
+                        (syncs || hasResources) && namespace == "serai" && account == "serai-controller"
                     #expect(bound.contains("service") == isGranted, "\(identity) with \(patterns)")
                     #expect(bound.contains("policy") == isController, "\(identity)")
 

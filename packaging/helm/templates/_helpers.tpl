@@ -62,14 +62,19 @@ terminationMessagePolicy: FallbackToLogsOnError
 securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 {{- end }}
 
-{{/* A server or agent keeps serving until all nodes have taken it out of its Services. */}}
+{{/* Doctor finds a node's pod by its meta. */}}
+{{- define "serai.nodeMeta" -}}
+- -node-meta=k8s-namespace:{{ .Release.Namespace }}
+- -node-meta=k8s-pod:$(POD_NAME)
+- -node-meta=k8s-node:$(NODE_NAME)
+{{- end }}
+
 {{- define "serai.serving" -}}
 readinessProbe:
   httpGet: {scheme: HTTPS, port: 8501, path: /v1/agent/ready}
   periodSeconds: 2
   timeoutSeconds: 3
   failureThreshold: 5
-lifecycle: {preStop: {sleep: {seconds: 5}}}
 {{- end }}
 
 {{/* Takes the component. The pods share a node only if they must. */}}
@@ -106,4 +111,38 @@ metadata:
   {{- if eq (index . 1) "Role" }}
   namespace: {{ $namespace }}
   {{- end }}
+{{- end }}
+
+{{/* `install`, `existing` or `off`. CRDs of another owner mean that Consul's controller may still use them. */}}
+{{- define "serai.resources" -}}
+{{- $mode := .Values.mesh.enabled | ternary (.Values.mesh.resources | default "install") "off" }}
+{{- if eq $mode "install" }}
+  {{- with lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "servicedefaults.consul.hashicorp.com" }}
+    {{- if ne (dig "metadata" "labels" "app.kubernetes.io/name" "" .) "serai" }}{{ $mode = "off" }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- $mode }}
+{{- end }}
+
+{{/* The number of mesh gateways, or nothing. */}}
+{{- define "serai.gateways" -}}
+{{ (.Values.meshGateway).replicas | default "" }}
+{{- end }}
+
+{{/* A Service for other sites, without its ports. Takes a list: the chart, the name, the pods' labels, the values. */}}
+{{- define "serai.entrance" -}}
+{{- $values := index . 3 | default dict -}}
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ index . 1 }}
+  namespace: {{ (index . 0).Release.Namespace | quote }}
+  labels: {{ index . 2 }}
+  annotations: {{ merge (dict "consul.hashicorp.com/service-sync" "false") ($values.annotations | default dict) | toJson }}
+spec:
+  type: {{ $values.type | default "LoadBalancer" }}
+  {{- with $values.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  selector: {{ index . 2 }}
 {{- end }}

@@ -32,7 +32,9 @@ data:
   chart.json: {{ quote $chart }}
   values.json: {{ quote $values }}
   # The agent rereads this file.
-  names: {{ include "serai.names" . | quote }}
+  {{- $names := include "serai.names" . | fromJson }}
+  {{- if include "serai.gateways" . }}{{ $_ := set $names .Release.Namespace (list "mesh-gateway") }}{{ end }}
+  names: {{ toJson $names | quote }}
 ---
 apiVersion: v1
 kind: Service
@@ -104,6 +106,8 @@ spec:
         - name: serai
           {{- include "serai.container" . | nindent 10 }}
           {{- include "serai.serving" . | nindent 10 }}
+          # It keeps serving until all nodes have taken it out of its Services.
+          lifecycle: {preStop: {sleep: {seconds: 5}}}
           command: [serai, agent]
           args:
             - -config-file=/serai/dns/acl.json
@@ -113,10 +117,12 @@ spec:
             # A service account's token proves only the node's own name. With a join token, several Kubernetes may have that name.
             - -node=$(NODE_NAME){{ if $joinToken }}-{{ .Values.clusterName }}{{ end }}
             - -bind=$(POD_IP)
+            {{- include "serai.nodeMeta" . | nindent 12 }}
             - -hcl=kubernetes { node_name = "$(NODE_NAME)" }
           env:
             - {name: CLUSTER_ID, valueFrom: {configMapKeyRef: {name: serai-ca, key: cluster-id}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             {{- include "serai.items" .Values.agents.extraEnv | indent 12 }}
           ports: [{name: https, containerPort: 8501}, {name: xds, containerPort: 8503}]

@@ -3,6 +3,7 @@
 {{- $labels := include "serai.labels" "controller" }}
 {{- $sync := .Values.sync }}
 {{- $mesh := .Values.mesh }}
+{{- $hasResources := ne (include "serai.resources" .) "off" }}
 {{- $own := .Values.controller | default dict }}
 apiVersion: v1
 kind: ServiceAccount
@@ -27,6 +28,13 @@ rules:
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [serai-ca], verbs: [get, update]}
   {{- end }}
+  {{- if $hasResources }}
+  {{- range .Files.Get "resources.json" | fromJsonArray }}
+  - {apiGroups: [consul.hashicorp.com], resources: [{{ .plural }}], verbs: [get, list, watch]}
+  - {apiGroups: [consul.hashicorp.com], resources: [{{ .plural }}/status], verbs: [patch]}
+  - {apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], resourceNames: [{{ .plural }}.consul.hashicorp.com], verbs: [get]}
+  {{- end }}
+  {{- end }}
 ---
 {{ include "serai.binding" (list . "ClusterRole" "serai-controller") }}
 ---
@@ -34,9 +42,9 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: serai-controller, namespace: {{ $namespace }}}
 rules:
-  {{- if $sync.enabled }}
+  {{- if or $sync.enabled $hasResources }}
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
-  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [serai-sync], verbs: [get, update]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [serai-sync, serai-resources], verbs: [get, update]}
   {{- end }}
   {{- if $mesh.enabled }}
   - {apiGroups: [""], resources: [secrets], resourceNames: [serai-webhook], verbs: [get, update]}
@@ -79,6 +87,8 @@ spec:
             - -sync={{ ternary (ternary "all" "annotated" $sync.default) "off" $sync.enabled }}
             - -node-ttl={{ $sync.nodeTTL }}
             - -mesh={{ ternary (ternary "transparent" "explicit" $mesh.transparent) "off" $mesh.enabled }}
+            - -resources={{ $hasResources }}
+            - -datacenter={{ .Values.datacenter }}
             - -image={{ include "serai.image" . }}
             - -envoy-image={{ .Values.envoyImage }}
             - -image-pull-policy={{ .Values.imagePullPolicy }}
@@ -92,7 +102,7 @@ spec:
             {{- include "serai.items" $own.extraEnv | indent 12 }}
           {{- if $mesh.enabled }}
           ports: [{name: webhook, containerPort: 8443}]
-          # This must need no login: Helm creates the auth method after it has waited for the pods.
+          # This needs no login, so pods get their sidecars while the servers are down.
           readinessProbe: {httpGet: {scheme: HTTPS, port: 8443, path: /ready}, periodSeconds: 2, timeoutSeconds: 3}
           lifecycle: {preStop: {sleep: {seconds: 3}}}
           {{- end }}

@@ -1,7 +1,7 @@
 {{- /* A node pulls an image only after its old agent has stopped. These hooks fetch a new image before that. */}}
 {{- $agents := lookup "apps/v1" "DaemonSet" .Release.Namespace "serai-agent" }}
 {{- $old := dig "spec" "template" "spec" "containers" (list (dict "image" "")) $agents | first }}
-{{- if and (ne $old.image (include "serai.image" .)) (ne (int .Values.repairRevision) .Release.Revision) }}
+{{- if and $agents (ne $old.image (include "serai.image" .)) (ne (int .Values.repairRevision) .Release.Revision) }}
 {{- $namespace := quote .Release.Namespace }}
 {{- $labels := include "serai.labels" "pull" }}
 {{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-weight" "-2" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}

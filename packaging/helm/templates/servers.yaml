@@ -8,6 +8,10 @@
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "serai-server" }}
   {{- $ready := dig "status" "readyReplicas" 0 . | int }}
   {{- $restarts := ne $pod (dig "metadata" "annotations" "checksum/pod" "" .) }}
+  {{- $new := int $.Values.servers.replicas }}
+  {{- if and $restarts (lt $new 3) (lt $new (int .spec.replicas)) (ne (int $.Values.repairRevision) $.Release.Revision) }}
+    {{- fail (printf "this upgrade restarts the servers and lowers servers.replicas to %d, so it could lose the quorum. Make these changes one after the other" $new) }}
+  {{- end }}
   {{- if and $restarts (lt $ready (int .spec.replicas)) (ne (int $.Values.repairRevision) $.Release.Revision) }}
     {{- fail (printf "only %d of %d servers are ready, and this upgrade restarts servers, so it could lose the quorum. Wait for them. If this upgrade is the repair, add --set repairRevision=%d" $ready (int .spec.replicas) $.Release.Revision) }}
   {{- end }}
@@ -15,6 +19,15 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: serai-server, namespace: {{ $namespace }}, annotations: {{ .Values.servers.serviceAccountAnnotations | default dict | toJson }}}
+---
+# A server that stops asks whether it is surplus. That includes a rollback to a chart without this role.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: serai-server, namespace: {{ $namespace }}, annotations: {helm.sh/resource-policy: keep}}
+rules: [{apiGroups: [apps], resources: [statefulsets], resourceNames: [serai-server], verbs: [get]}]
+---
+{{ include "serai.binding" (list . "Role" "serai-server") }}
+  annotations: {helm.sh/resource-policy: keep}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -49,6 +62,11 @@ metadata:
 spec:
   selector: {{ $labels }}
   ports: [{name: https, port: 8501}]
+{{- if (.Values.servers.service).type }}
+---
+{{ include "serai.entrance" (list . "serai-rpc" $labels .Values.servers.service) }}
+  ports: [{name: rpc, port: 8300}]
+{{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -63,7 +81,11 @@ metadata:
   name: serai-server
   namespace: {{ $namespace }}
   labels: {{ $labels }}
-  annotations: {checksum/pod: {{ quote $pod }}}
+  annotations:
+    checksum/pod: {{ quote $pod }}
+    {{- if eq (int .Values.repairRevision) .Release.Revision }}
+    repair: {{ quote .Release.Revision }}
+    {{- end }}
 spec:
   serviceName: serai-server
   replicas: {{ .Values.servers.replicas }}
@@ -84,12 +106,14 @@ spec:
         - name: serai
           {{- include "serai.container" . | nindent 10 }}
           {{- include "serai.serving" . | nindent 10 }}
+          lifecycle: {preStop: {exec: {command: [serai, kubernetes, stop-server, -release-namespace={{ .Release.Namespace }}]}}}
           command: [serai, agent]
           args:
             - -config-file=/serai/admin/acl.json
             - -config-dir=/serai/configuration
             - -node=$(POD_NAME)
             - -bind=$(POD_IP)
+            {{- include "serai.nodeMeta" . | nindent 12 }}
             {{- if ne .Values.issuer.ca "system" }}
             - |
               -hcl=auto_config { authorization { static { jwks_ca_cert = <<PEM
@@ -99,6 +123,7 @@ spec:
             {{- end }}
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: CONSUL_HTTP_TOKEN_FILE, value: /serai/admin/token}
             {{- include "serai.issuerCA" . | nindent 12 }}

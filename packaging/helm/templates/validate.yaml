@@ -5,7 +5,9 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: serai-validate-{{ $role }}s
+  {{- /* Rendered manifests have no hooks, and a Job can't change. So another content needs another name. */}}
+  {{- $isRendered := empty (lookup "v1" "Namespace" "" "kube-system") }}
+  name: serai-validate-{{ $role }}s{{ if $isRendered }}-{{ list $.Chart.Version $.Values | toJson | sha256sum | trunc 8 }}{{ end }}
   namespace: {{ quote $.Release.Namespace }}
   annotations:
     helm.sh/hook: pre-install,pre-upgrade

@@ -68,4 +68,22 @@ webhooks:
     sideEffects: None
     admissionReviewVersions: [v1]
     timeoutSeconds: 2
+  {{- if ne (include "serai.resources" .) "off" }}
+  # This one changes nothing. The controller checks each resource again, so it may fail open.
+  - name: resources.serai-controller.{{ .Release.Namespace }}.svc
+    clientConfig:
+      service: {name: serai-controller, namespace: {{ $namespace }}, port: 443, path: /check}
+    rules:
+      - apiGroups: [consul.hashicorp.com]
+        apiVersions: [v1alpha1]
+        operations: [CREATE, UPDATE]
+        resources:
+          {{- range .Files.Get "resources.json" | fromJsonArray }}
+          - {{ .plural }}
+          {{- end }}
+    failurePolicy: Ignore
+    sideEffects: None
+    admissionReviewVersions: [v1]
+    timeoutSeconds: 5
+  {{- end }}
 {{- end }}

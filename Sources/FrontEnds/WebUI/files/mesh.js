@@ -260,6 +260,8 @@ export function open(main, signal, { pair: [from, to] = [] }) {
         const after = await entryOf(to).catch(() => undefined)
         const isOurs = after !== undefined && JSON.stringify(after?.Sources.map(one => one.Name) ?? []) === JSON.stringify(entry.Sources.map(one => one.Name))
         done = { text: !rule ? `${from} → ${to} has no intention any more.` : `Saved: ${from} → ${to}, ${[said(rule)].flat()[0]}.`, undo: isOurs && { to, before, after } }
+        const resource = before?.Meta?.['external-k8s-resource']
+        if (resource) done.text += ` The resource ${resource} of Kubernetes owns these intentions, and its controller will undo this.`
         change = undefined
       }
     } catch (error) {

@@ -21,16 +21,28 @@ public struct AccessPlan: Sendable {
     let namespace: String
     let grants: NameGrants
     let syncs: Bool
+    let hasResources: Bool
+    let hasGateway: Bool
+    /// Linked datacenters share policies and tokens, and their clusters may have one name. Empty if it is unknown.
+    public var datacenter: String = ""
 
     /// - Parameter namespace: that of the controller.
-    public init(clusterName: String, namespace: String, grants: NameGrants, syncs: Bool) {
+    public init(
+        clusterName: String, namespace: String, grants: NameGrants, syncs: Bool, hasResources: Bool = false,
+        hasGateway: Bool = false
+    ) {
         self.clusterName = clusterName
         self.namespace = namespace
         self.grants = grants
         self.syncs = syncs
+        self.hasResources = hasResources
+        self.hasGateway = hasGateway
     }
 
-    /// The controller has its own auth method, so pods can't use up its tokens. No cluster's name has an underscore.
+    /// True if the controller needs a token.
+    var hasController: Bool { self.syncs || self.hasResources }
+
+    /// The chart's pods have their own auth method, so others can't use up its tokens. No cluster's name has an underscore.
     public static func syncMethod(of clusterName: String) -> String { clusterName + "_sync" }
 
     var methods: [String] { [self.clusterName, Self.syncMethod(of: self.clusterName)] }
@@ -38,13 +50,26 @@ public struct AccessPlan: Sendable {
     /// The name of the controller's policy, and of its node.
     var syncName: String { "k8s-sync-\(self.clusterName)" }
 
+    var dnsName: String { "k8s-dns-\(self.clusterName)" }
+
+    var metricsName: String { "k8s-metrics-\(self.clusterName)" }
+    static let metricsPolicy: String = #"agent_prefix "" { policy = "read" }"#
+
+    /// One policy serves both jobs. A second one would reach a running controller only with its next login.
     var syncPolicy: String {
-        """
-        node "\(self.syncName)" { policy = "write" }
-        session "\(self.syncName)" { policy = "write" }
-        node_prefix "" { policy = "read" }
-        service_prefix "" { policy = "write" }
-        """
+        let sync: String = """
+            node "\(self.syncName)" { policy = "write" }
+            session "\(self.syncName)" { policy = "write" }
+            node_prefix "" { policy = "read" }
+
+            """
+        let services: String =
+            self.hasResources
+            ? """
+            service_prefix "" { policy = "write", intentions = "write" }
+            mesh = "write"
+            """ : #"service_prefix "" { policy = "write" }"#
+        return (self.syncs ? sync : "") + services
     }
 
     static let dnsPolicy: String = """
@@ -55,7 +80,14 @@ public struct AccessPlan: Sendable {
     /// They give a service identity to exactly the accounts that `NameGrants.allows`.
     public var rules: [Rule] {
         var rules: [Rule] = []
-        if self.syncs {
+        if self.hasGateway {
+            rules.append(
+                Rule(
+                    method: Self.syncMethod(of: self.clusterName),
+                    selector: Self.selector(GatewayEntrance.name, in: self.namespace), bindType: "service",
+                    bindName: GatewayEntrance.name))
+        }
+        if self.hasController {
             let selector: String = Self.selector(Self.controller, in: self.namespace)
             rules.append(
                 Rule(
@@ -89,8 +121,9 @@ public struct AccessPlan: Sendable {
         guard owner.count == 2 else { return true }
         let (namespace, account): (String, String) = (String(owner[0]), String(owner[1]))
         let isService: Bool = token["ServiceIdentities"].elements.contains { $0["ServiceName"].text == account }
-        if isService, !self.grants.allows(account, in: namespace) { return true }
-        let maySync: Bool = self.syncs && namespace == self.namespace && account == Self.controller
+        let isGateway: Bool = self.hasGateway && namespace == self.namespace && account == GatewayEntrance.name
+        if isService, !isGateway, !self.grants.allows(account, in: namespace) { return true }
+        let maySync: Bool = self.hasController && namespace == self.namespace && account == Self.controller
         return !maySync && token["Policies"].elements.contains { $0["Name"].text == self.syncName }
     }
 }

@@ -48,39 +48,66 @@ public struct ChartAccess: Sendable {
         }
     }
 
-    /// - Parameter ownsServers: true also brings the servers' join token and the CA up to date.
+    /// Repeats `reconcile` until it succeeds, or until the time is over.
     public func apply(ownsServers: Bool, seconds: Int = 240) async throws {
-        let keys = ChartKeys(namespace: self.plan.namespace, kube: self.kube, logger: self.logger)
         try await repeatSetup("setting up access", seconds: seconds, logger: self.logger) {
-            // The methods come first, because they claim the cluster's name.
-            for method in self.plan.methods { try await self.writeMethod(method) }
-            try await self.writeDNSToken(keys.dnsToken())
-            if self.plan.syncs { _ = try await self.writePolicy(self.plan.syncName, self.plan.syncPolicy) }
-            for method in self.plan.methods {
-                try await self.writeRules(of: method)
-                for token in try await self.list("tokens?authmethod=\(method)") {
-                    if self.plan.revokes(token) { try await self.delete("token", token["AccessorID"]) }
-                }
-            }
-            if ownsServers { try await keys.follow(self.serai) }
+            try await self.reconcile(ownsServers: ownsServers, checksTokens: true)
         }
     }
 
-    private func writeMethod(_ name: String) async throws {
+    /// - Parameters:
+    ///   - ownsServers: true also brings the servers' join token and the CA up to date.
+    ///   - checksTokens: false lists the tokens of logins only after the deletion of a binding rule.
+    func reconcile(ownsServers: Bool, checksTokens: Bool) async throws {
+        let keys = ChartKeys(namespace: self.plan.namespace, kube: self.kube, logger: self.logger)
+        // The methods come first, because they claim the cluster's name.
+        for method in self.plan.methods { try await self.writeMethod(method, ownsServers: ownsServers, opens: false) }
+        try await self.writeToken(keys.dnsToken(), policy: self.plan.dnsName, rules: AccessPlan.dnsPolicy)
+        if self.plan.hasController { _ = try await self.writePolicy(self.plan.syncName, self.plan.syncPolicy) }
+        for method in self.plan.methods {
+            let hasDeleted: Bool = try await self.writeRules(of: method)
+            try await self.writeMethod(method, ownsServers: ownsServers, opens: true)
+            guard hasDeleted || checksTokens else { continue }
+            for token in try await self.list("tokens?authmethod=\(method)") where self.plan.revokes(token) {
+                try await self.delete("token", token["AccessorID"])
+            }
+        }
+        if ownsServers { try await keys.follow(self.serai) }
+    }
+
+    /// True if the servers have neither the pods' auth method nor the policy for DNS.
+    func isAbsent() async throws -> Bool {
+        guard try await self.find("policy/name/\(self.plan.dnsName)") == nil else { return false }
+        return try await self.find("auth-method/\(self.plan.clusterName)") == nil
+    }
+
+    /// - Parameter opens: false only creates a missing method, and it admits nobody. A sidecar stops if a method knows its
+    ///   account and has no rule for it, so the rules must come in between.
+    private func writeMethod(_ name: String, ownsServers: Bool, opens: Bool) async throws {
         let system: JSONValue = try await self.kube.get("/api/v1/namespaces/kube-system") ?? .null
         guard let uid = system["metadata"]["uid"].text else { throw SetupFailure("kube-system does not exist") }
         let owner: JSONValue = .string("\(Self.mark) kube-system=\(uid)")
         let old: JSONValue? = try await self.find("auth-method/\(name)")
         if let old, old["Description"] != owner {
-            throw SetupFailure(
-                """
-                The auth method \(name) belongs to another Kubernetes, or was made by hand. Choose another clusterName. \
-                If nobody uses the method any more: serai acl auth-method delete -name \(name)
-                """)
+            // The chart's own servers have such a method only from the backup of an earlier Kubernetes.
+            guard ownsServers, old["Description"].text?.hasPrefix(Self.mark) == true else {
+                throw SetupFailure(
+                    """
+                    The auth method \(name) belongs to another Kubernetes, or was made by hand. Choose another \
+                    clusterName. If nobody uses the method any more: serai acl auth-method delete -name \(name)
+                    """)
+            }
+            if !opens { return }
+            // The sync would wait for the TTL of its predecessor's node.
+            _ = try await self.serai.setupCall(
+                .PUT, "/v1/catalog/deregister", JSONValue(texts: ["Node": self.plan.syncName]))
+            self.logger.warning("took over the auth method \(name) from an earlier Kubernetes")
         }
+        if old != nil, !opens { return }
+        let audience: String = opens ? SidecarPlan.audience : "nobody-\(uid)"
         let algorithms: [String] = ["RS256", "ES256", "ES384", "ES512"]
         var config: [String: JSONValue] = [
-            "JWKSURL": .string(self.logins.jwksURL), "BoundAudiences": .array([.string("serai")]),
+            "JWKSURL": .string(self.logins.jwksURL), "BoundAudiences": .array([.string(audience)]),
             "JWTSupportedAlgs": .array(algorithms.map(JSONValue.string)),
             "ClaimMappings": JSONValue(texts: AccessPlan.claims),
         ]
@@ -99,14 +126,26 @@ public struct ChartAccess: Sendable {
     /// Returns the policy's id.
     private func writePolicy(_ name: String, _ rules: String) async throws -> String {
         var path: String = "policy"
+        let prefix: String = "# datacenter "
+        let heading: String = prefix + self.plan.datacenter + "\n"
         if let old = try await self.find("policy/name/\(name)"), let id = old["ID"].text {
             guard old["Description"].text == Self.mark else {
                 throw SetupFailure("The policy \(name) was made by hand. Rename it, or choose another clusterName")
             }
-            if old["Rules"].text == rules { return id }
+            let stored: String = old["Rules"].text ?? ""
+            let hasHeading: Bool = stored.hasPrefix(prefix)
+            if (hasHeading ? String(stored.drop { $0 != "\n" }.dropFirst()) : stored) == rules { return id }
+            if hasHeading, !stored.hasPrefix(heading), !self.plan.datacenter.isEmpty {
+                throw SetupFailure(
+                    """
+                    The policy \(name) belongs to a Kubernetes of the same name in another datacenter. Give both the same \
+                    sync.enabled and mesh.resources, or install with another clusterName. If that one is gone, delete the policy
+                    """)
+            }
             path = "policy/\(id)"
         }
-        let policy = JSONValue(texts: ["Name": name, "Description": Self.mark, "Rules": rules])
+        let text: String = self.plan.datacenter.isEmpty ? rules : heading + rules
+        let policy = JSONValue(texts: ["Name": name, "Description": Self.mark, "Rules": text])
         guard let id = try await self.put(path, policy, about: name)["ID"].text else {
             throw APIClientError.unreadable(reason: "a policy has no id")
         }
@@ -114,29 +153,30 @@ public struct ChartAccess: Sendable {
     }
 
     /// Deletes the tokens of earlier Secrets.
-    private func writeDNSToken(_ secret: String) async throws {
-        let policy: String = try await self.writePolicy("k8s-dns-\(self.plan.clusterName)", AccessPlan.dnsPolicy)
+    func writeToken(_ secret: String, policy name: String, rules: String) async throws {
+        let policy: String = try await self.writePolicy(name, rules)
         // The accessor follows from the secret, so that a later run finds the token.
         let hash: [UInt8] = SHA256.hash("accessor \(secret)".utf8).bytes
         let groups: [Range<Int>] = [0..<4, 4..<6, 6..<8, 8..<10, 10..<16]
         let accessor: String = groups.map { Hex.encode(Array(hash[$0])) }.joined(separator: "-")
         let tokens: [JSONValue] = try await self.list("tokens?policy=\(policy)")
-        if !tokens.contains(where: { $0["AccessorID"].text == accessor }) {
+        let mark: String = Self.mark + (self.plan.datacenter.isEmpty ? "" : " datacenter=\(self.plan.datacenter)")
+        if !tokens.contains(where: { $0["AccessorID"].text == accessor && $0["Description"].text == mark }) {
             let token: [String: JSONValue] = [
-                "AccessorID": .string(accessor), "SecretID": .string(secret), "Description": .string(Self.mark),
+                "AccessorID": .string(accessor), "SecretID": .string(secret), "Description": .string(mark),
                 "Policies": .array([JSONValue(texts: ["ID": policy])]),
             ]
             // The token has another policy after a change of the cluster's name.
             let old: AgentReply = try await self.serai.send(.GET, "/v1/acl/token/\(accessor)", timeout: .seconds(15))
-            try await self.put(old.status == 200 ? "token/\(accessor)" : "token", JSONValue(token), about: "DNS")
+            try await self.put(old.status == 200 ? "token/\(accessor)" : "token", JSONValue(token), about: name)
         }
-        for token in tokens where token["Description"].text == Self.mark && token["AccessorID"].text != accessor {
+        for token in tokens where token["Description"].text == mark && token["AccessorID"].text != accessor {
             try await self.delete("token", token["AccessorID"])
         }
     }
 
-    /// Adds before it deletes, so that a name that stays granted can always log in.
-    private func writeRules(of method: String) async throws {
+    /// Adds before it deletes, so that a name that stays granted can always log in. True if a rule was deleted.
+    private func writeRules(of method: String) async throws -> Bool {
         var surplus: [JSONValue] = try await self.list("binding-rules?authmethod=\(method)")
         for rule in self.plan.rules where rule.method == method {
             let fields: [String: String] = [
@@ -149,9 +189,9 @@ public struct ChartAccess: Sendable {
                 try await self.put("binding-rule", JSONValue(texts: fields), about: rule.selector)
             }
         }
-        for rule in surplus where rule["Description"].text == Self.mark {
-            try await self.delete("binding-rule", rule["ID"])
-        }
+        surplus.removeAll { $0["Description"].text != Self.mark }
+        for rule in surplus { try await self.delete("binding-rule", rule["ID"]) }
+        return !surplus.isEmpty
     }
 
     // MARK: - Requests below /v1/acl

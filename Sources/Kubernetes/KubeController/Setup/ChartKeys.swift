@@ -13,6 +13,8 @@ public struct ChartKeys: Sendable {
     /// A server may be added at any time. An expiry would protect nothing, because the token contains the cluster key.
     private static let serverTokenSeconds: Int64 = 50 * 365 * UnixSeconds.day
 
+    static let adminSecret: String = "serai-admin"
+
     private let kube: KubeClient
     private let base: String
     private let logger: Logger
@@ -23,33 +25,67 @@ public struct ChartKeys: Sendable {
         self.logger = logger
     }
 
-    /// Creates what is missing. It replaces no key or token.
-    /// - Parameter externalCA: in PEM. Nil if the chart runs the servers.
+    /// Repeats `createMissing` until it succeeds, or until Helm is about to give up.
     public func create(externalCA: String?) async throws {
         try await repeatSetup("creating the keys", logger: self.logger) {
-            if let externalCA {
-                try await self.publish(externalCA: externalCA)
-            } else {
-                try await self.publish(authorityOf: self.serverToken())
-                _ = try await self.accessToken("serai-admin", slot: "initial_management")
-            }
-            _ = try await self.dnsToken()
+            try await self.createMissing(externalCA: externalCA)
         }
     }
 
+    /// It replaces no key or token.
+    /// - Parameter externalCA: in PEM. Nil if the chart runs the servers.
+    func createMissing(externalCA: String?) async throws {
+        if let externalCA {
+            try await self.publish(externalCA: externalCA)
+        } else {
+            let token: JoinToken = try await self.serverToken()
+            if try await self.read(.secrets, Self.adminSecret).version == nil {
+                try await self.demandNoData(
+                    without: Self.adminSecret,
+                    "a management token under `token`. A server that still runs makes one: kubectl exec serai-server-0 -- "
+                        + "serai acl token create -policy-name global-management")
+            }
+            _ = try await self.accessToken(Self.adminSecret, slot: "initial_management")
+            // The CA comes after both Secrets, so it shows that they have existed.
+            try await self.publish(authorityOf: token)
+        }
+        _ = try await self.dnsToken()
+    }
+
+    /// The CA in PEM.
+    func authority() async throws -> String { try await self.read(.configmaps, "serai-ca").data["ca.pem"] ?? "" }
+
+    /// The release's revision for which the servers have got their records. An uninstallation forgets it.
+    func revisionWithAccess() async throws -> String? {
+        try await self.read(.configmaps, "serai-operator").data["revision-with-access"]
+    }
+
+    func note(revisionWithAccess revision: String) async throws {
+        try await self.write(["revision-with-access": revision], to: self.read(.configmaps, "serai-operator"))
+    }
+
+    func token(in secret: String) async throws -> String {
+        guard let token: String = try await self.read(.secrets, secret).data["token"]?.trimmed, !token.isEmpty else {
+            throw SetupFailure("The Secret \(secret) is missing, or has no `token`")
+        }
+        return token
+    }
+
     func dnsToken() async throws -> String { try await self.accessToken("serai-dns", slot: "dns") }
+
+    func metricsToken() async throws -> String { try await self.accessToken("serai-metrics", slot: nil) }
 
     /// Replaces the servers' join token and the CA after a rotation of the cluster key, and the token after its revocation.
     func follow(_ serai: any AgentAPI) async throws {
         var token: JoinToken = try await self.serverToken()
         let key: JSONValue = try await serai.setupCall(.GET, "/v1/operator/cluster-key")
-        guard key["Step"].text == "none" else {
-            return self.logger.warning("the cluster key is being rotated: run helm upgrade again afterwards")
-        }
+        guard key["Step"].text == "none" else { return }
         let known: [JSONValue] = try await serai.setupCall(.GET, "/v1/operator/join-tokens")["Tokens"].elements
         let isRevoked: Bool = known.contains { $0["ID"].text == token.id && $0["State"].text == "revoked" }
         let endsSoon: Bool = token.expiry < UnixSeconds.now().adding(seconds: Self.serverTokenSeconds / 2)
         if isRevoked || endsSoon || key["Pin"].text != Hex.encode(token.pin) {
+            // Otherwise each attempt would leave a token that nobody has.
+            try await self.kube.patch("\(self.base)/secrets/serai-keys?dryRun=All", .object([]))
             let order = JSONValue(texts: ["Role": "server", "TTL": "\(Self.serverTokenSeconds)s"])
             let made: JSONValue = try await serai.setupCall(.PUT, "/v1/operator/join-token", order)
             token = try JoinToken.decode(made["Token"].text ?? "")
@@ -65,29 +101,36 @@ public struct ChartKeys: Sendable {
                 throw SetupFailure("The Secret serai-keys needs a server's join token under `token`: \(error)")
             }
         }
-        guard try await self.kube.get("\(self.base)/persistentvolumeclaims/data-serai-server-0") == nil else {
-            throw SetupFailure(
-                """
-                The servers have volumes, but the Secret serai-keys is missing, and a new key would not fit their data. \
-                Restore the Secret: it has a server's join token under `token`. Or delete the claims data-serai-server-N, \
-                which discards the data.
-                """)
-        }
+        try await self.demandNoData(without: "serai-keys", "a server's join token under `token`")
         let token = try JoinToken(role: .server, secret: ClusterSecret.generate(), lifetime: Self.serverTokenSeconds)
         try await self.write(["token": token.text], to: stored)
         return token
     }
 
-    /// The Secret also has the token as a configuration file, which keeps it out of the process's arguments.
-    private func accessToken(_ name: String, slot: String) async throws -> String {
+    /// Kubernetes creates the claims at once, so they alone prove no data.
+    private func demandNoData(without secret: String, _ content: String) async throws {
+        guard try await self.read(.configmaps, "serai-ca").version != nil,
+            try await self.kube.get("\(self.base)/persistentvolumeclaims/data-serai-server-0") != nil
+        else { return }
+        throw SetupFailure(
+            """
+            The servers have volumes, but the Secret \(secret) is missing, and a new one would not fit their data. \
+            Create it with \(content). To discard the data, uninstall, and delete the claims data-serai-server-N and \
+            the ConfigMap serai-ca.
+            """)
+    }
+
+    /// With a slot, the Secret also has the token as a configuration file. That keeps it out of the process's arguments.
+    private func accessToken(_ name: String, slot: String?) async throws -> String {
         let stored: Stored = try await self.read(.secrets, name)
         let text: String = stored.data["token"] ?? UUID().uuidString.lowercased()
         let token: String = text.trimmed
         guard UUID(uuidString: token) != nil else {
             throw SetupFailure("The Secret \(name) needs a UUID under `token`")
         }
-        let file: String = #"{"acl": {"tokens": {"\#(slot)": "\#(token)"}}}"#
-        try await self.write(["token": text, "acl.json": file], to: stored)
+        var data: [String: String] = ["token": text]
+        data["acl.json"] = slot.map { #"{"acl": {"tokens": {"\#($0)": "\#(token)"}}}"# }
+        try await self.write(data, to: stored)
         return token
     }
 

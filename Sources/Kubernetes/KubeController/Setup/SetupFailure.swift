@@ -2,7 +2,7 @@ import APIClient
 import KubeClient
 import Logging
 
-/// A failure of the chart's Jobs that only the operator can cure.
+/// A failure of the setup that only a person can cure.
 public struct SetupFailure: Error, CustomStringConvertible {
     public let description: String
 

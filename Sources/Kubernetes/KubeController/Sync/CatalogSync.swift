@@ -40,15 +40,19 @@ public actor CatalogSync {
     private let kube: KubeClient
     private let logger: Logger
     private let lease: SyncLease
+    private let resources: ResourceSync?
     private var node: SyncNode
     private var state: SyncState
     private var wakeWriter: AsyncStream<Void>.Continuation?
 
-    public init(_ settings: Settings, kube: KubeClient, serai: any AgentAPI, logger: Logger) {
+    /// - Parameter resources: the node names its problems too, for doctor.
+    public init(_ settings: Settings, resources: ResourceSync?, kube: KubeClient, serai: any AgentAPI, logger: Logger) {
+        self.resources = resources
         self.namespace = settings.namespace
         self.kube = kube
         self.logger = logger
-        self.lease = SyncLease(namespace: settings.namespace, identity: settings.identity, kube: kube, logger: logger)
+        self.lease = SyncLease(
+            "serai-sync", namespace: settings.namespace, identity: settings.identity, kube: kube, logger: logger)
         self.node = SyncNode(name: "k8s-sync-" + settings.clusterName, ttl: settings.nodeTTL, serai: serai)
         self.state = SyncState(grants: settings.grants, syncsByDefault: settings.syncsByDefault)
     }
@@ -163,36 +167,29 @@ public actor CatalogSync {
 
     private func lead() async {
         await self.identifyCluster()
-        let (lease, node): (SyncLease, SyncNode) = (self.lease, self.node)
+        let node: SyncNode = self.node
         let contact = CatalogContact(logger: self.logger, probe: { try await node.probe() })
-        while !Task.isCancelled {
-            // A replica shows its token only to its own node's agent. Without that agent, the other replica must write.
-            await contact.wait(untilReachable: true)
-            if await lease.acquire() {
-                self.logger.info("this replica syncs Services", metadata: ["node": "\(node.name)"])
-                await withTaskGroup(of: Void.self) { group in
-                    group.addTask { await self.write() }
-                    group.addTask { await self.repair() }
-                    group.addTask { await self.tellProblems() }
-                    group.addTask { await lease.hold() }
-                    group.addTask { await contact.wait(untilReachable: false) }
-                    await group.next()
-                    group.cancelAll()
-                }
-                self.state.forgetCatalog()
-            }
-            if !Task.isCancelled {
-                self.logger.warning("this replica has lost the Lease or the catalog, and stops syncing")
-            }
-            // A new task is not cancelled.
-            let release: Task<Void, any Error> = Task { try await lease.release() }
-            if case .failure(let error) = await release.result {
-                self.logger.warning("the Lease is left to expire", metadata: ["reason": "\(error)"])
-            }
-        }
+        await self.lease.lead("syncs Services", contact: contact) { await self.work() }
     }
 
     // MARK: The holder of the Lease
+
+    private func work() async {
+        await withDiscardingTaskGroup { group in
+            group.addTask { await self.write() }
+            group.addTask { await self.repair() }
+            group.addTask { await self.tellProblems() }
+        }
+        self.state.forgetCatalog()
+    }
+
+    /// Nil while the problems of Services are unknown.
+    private func problemSummary() async -> String? {
+        let resources: String = await self.resources?.problemSummary() ?? ""
+        guard let services: String = self.state.problemSummary else { return nil }
+        let both: String = [resources, services].filter { !$0.isEmpty }.joined(separator: " ")
+        return String(decoding: both.utf8.prefix(500), as: UTF8.self)
+    }
 
     private func write() async {
         let (wakes, wake): (AsyncStream<Void>, AsyncStream<Void>.Continuation) = AsyncStream.makeStream(
@@ -244,7 +241,8 @@ public actor CatalogSync {
         var due: ContinuousClock.Instant = .now
         while !Task.isCancelled {
             do {
-                let isNew: Bool = try await self.node.claim(problems: self.state.problemSummary)
+                let problems: String? = await self.problemSummary()
+                let isNew: Bool = try await self.node.claim(problems: problems)
                 let began: ContinuousClock.Instant = .now
                 if isNew || began >= due {
                     due = began

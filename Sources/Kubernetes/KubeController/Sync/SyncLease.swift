@@ -7,29 +7,59 @@ import NIOCore
 
 /// The Lease that makes one replica the writer. A replica measures how long the Lease stays unchanged, so clocks may differ.
 actor SyncLease {
-    private static let name: String = "serai-sync"
     private static let seconds: Int64 = 15
     /// The holder stops this long after its last renewal began, which is well before another replica starts.
     private static let patience: TimeAmount = .seconds(10)
 
+    private let name: String
     private let kube: KubeClient
+    private let logger: Logger
     private let collection: String
     private let identity: String
     private var outage: Outage
     private var seen: (spec: JSONValue, since: NIODeadline) = (.null, .now())
     private var heldUntil: NIODeadline = .distantPast
 
-    private var path: String { "\(self.collection)/\(Self.name)" }
+    private var path: String { "\(self.collection)/\(self.name)" }
 
-    init(namespace: String, identity: String, kube: KubeClient, logger: Logger) {
+    init(_ name: String, namespace: String, identity: String, kube: KubeClient, logger: Logger) {
+        self.name = name
+        self.logger = logger
         self.kube = kube
         self.collection = "/apis/coordination.k8s.io/v1/namespaces/\(namespace)/leases"
         self.identity = identity
-        self.outage = Outage("taking the Lease \(Self.name)", logger: logger)
+        self.outage = Outage("taking the Lease \(name)", logger: logger)
+    }
+
+    /// Runs `work` whenever this replica has the Lease and reaches the catalog, until the task is cancelled.
+    /// - Parameter job: such as `syncs Services`.
+    nonisolated func lead(_ job: String, contact: CatalogContact, work: @escaping @Sendable () async -> Void) async {
+        while !Task.isCancelled {
+            // A replica shows its token only to its own node's agent. Without that agent, the other replica must write.
+            await contact.wait(untilReachable: true)
+            if await self.acquire() {
+                self.logger.info("this replica \(job)")
+                await withTaskGroup(of: Void.self) { group in
+                    group.addTask { await work() }
+                    group.addTask { await self.hold() }
+                    group.addTask { await contact.wait(untilReachable: false) }
+                    await group.next()
+                    group.cancelAll()
+                }
+            }
+            if !Task.isCancelled {
+                self.logger.warning("this replica has lost the Lease or the catalog, and no longer \(job)")
+            }
+            // A new task is not cancelled.
+            let release: Task<Void, any Error> = Task { try await self.release() }
+            if case .failure(let error) = await release.result {
+                self.logger.warning("the Lease is left to expire", metadata: ["reason": "\(error)"])
+            }
+        }
     }
 
     /// False if the task was cancelled.
-    func acquire() async -> Bool {
+    private func acquire() async -> Bool {
         while !Task.isCancelled {
             if await self.take(until: .now() + Self.patience) == true { return true }
             try? await Task.sleep(for: .milliseconds(500))
@@ -38,7 +68,7 @@ actor SyncLease {
     }
 
     /// Returns when the Lease is lost, or the task is cancelled.
-    func hold() async {
+    private func hold() async {
         repeat {
             try? await Task.sleep(for: .seconds(2))
             guard !Task.isCancelled, NIODeadline.now() < self.heldUntil else { return }
@@ -46,7 +76,7 @@ actor SyncLease {
     }
 
     /// Lets another replica start at once.
-    func release() async throws {
+    private func release() async throws {
         guard let lease = try await self.kube.get(self.path, timeout: .seconds(2)),
             lease["spec"]["holderIdentity"].text == self.identity
         else { return }
@@ -88,7 +118,7 @@ actor SyncLease {
         spec["holderIdentity"] = .string(holder)
         spec["renewTime"] = now
         spec["leaseDurationSeconds"] = JSONValue(integer: Int(Self.seconds))
-        let meta: JSONValue = lease.isNull ? JSONValue(texts: ["name": Self.name]) : lease["metadata"]
+        let meta: JSONValue = lease.isNull ? JSONValue(texts: ["name": self.name]) : lease["metadata"]
         return JSONValue(["metadata": meta, "spec": JSONValue(spec)])
     }
 }

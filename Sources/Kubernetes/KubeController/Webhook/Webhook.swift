@@ -1,12 +1,13 @@
 import JSON
 import KubeClient
 import KubeMapping
+import KubeResources
 import Logging
 import NIOCore
 import Units
 import WebServer
 
-/// Gives annotated pods their sidecar when the API server admits them. It needs no server of Serai.
+/// Gives annotated pods their sidecar, and checks custom resources. It needs no server of Serai.
 public struct Webhook: Sendable {
     public struct Settings: Sendable {
         public var namespace: String
@@ -70,10 +71,16 @@ public struct Webhook: Sendable {
     private func respond(to request: WebServer.Request) async -> WebServer.Response {
         switch (request.method, request.path) {
         case ("POST", "/inject"): return await self.admit(request.body)
+        case ("POST", "/check"):
+            let permissions = ResourcePermissions(
+                grants: self.settings.injection.grants, releaseNamespace: self.settings.namespace)
+            return permissions.review(request.body).map { WebServer.Response(json: $0.encoded()) }
+                ?? WebServer.Response(status: 400, text: "the body must be an AdmissionReview")
         case ("GET", "/ready"):
             if self.trust.isReady { return WebServer.Response(status: 200, text: "ready") }
             return WebServer.Response(status: 503, text: "the API server does not trust the webhook's certificate yet")
-        default: return WebServer.Response(status: 404, text: "the webhook has POST /inject and GET /ready")
+        default:
+            return WebServer.Response(status: 404, text: "the webhook has POST /inject, POST /check and GET /ready")
         }
     }
 

@@ -112,9 +112,11 @@ public struct PodReview: Sendable {
     }
 
     /// The `AdmissionReview` for the API server.
-    public var answer: JSONValue {
-        var response: [String: JSONValue] = ["uid": .string(self.uid), "allowed": .bool(true)]
-        switch self.verdict {
+    public var answer: JSONValue { Self.answer(to: self.uid, self.verdict, warnings: self.warnings) }
+
+    public static func answer(to uid: String, _ verdict: Verdict, warnings: [String]) -> JSONValue {
+        var response: [String: JSONValue] = ["uid": .string(uid), "allowed": .bool(true)]
+        switch verdict {
         case .untouched: break
         case .injected(let patch):
             if patch.isEmpty { break }
@@ -125,7 +127,7 @@ public struct PodReview: Sendable {
             response["status"] = JSONValue(["code": JSONValue(integer: 400), "message": .string(reason)])
         }
         // The API server drops a warning that has a control character.
-        let warnings: [String] = self.warnings.prefix(32).map { String($0.prefix(256)).printable }
+        let warnings: [String] = warnings.prefix(32).map { String($0.prefix(256)).printable }
         if !warnings.isEmpty { response["warnings"] = Manifest.texts(warnings) }
         return JSONValue([
             "apiVersion": .string("admission.k8s.io/v1"), "kind": .string("AdmissionReview"),

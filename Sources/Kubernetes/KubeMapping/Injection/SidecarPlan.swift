@@ -72,7 +72,7 @@ public struct SidecarPlan: Sendable, Equatable {
         }
     }
 
-    /// What the sidecar serves to Prometheus, around the mesh.
+    /// The page for Prometheus. Its port is not redirected, so it needs no certificate.
     public struct Metrics: Sendable, Equatable {
         public var port: Int = 20200
         public var path: String = "/metrics"
@@ -101,6 +101,8 @@ public struct SidecarPlan: Sendable, Equatable {
     public var excludedOutboundCIDRs: [String] = []
     public var excludedUIDs: [Int] = []
     public var metrics: Metrics?
+    /// Makes the pod a mesh gateway, which other sites reach at this host. If it is empty, the gateway's Service tells.
+    public var gatewayHost: String?
 
     public init(service: String, agent: String, authMethod: String) {
         self.service = service
@@ -124,6 +126,7 @@ extension SidecarPlan {
             "excludedUIDs": .array(self.excludedUIDs.map(JSONValue.init(integer:))),
         ]
         fields["metrics"] = self.metrics?.json
+        fields["gatewayHost"] = self.gatewayHost.map(JSONValue.string)
         var bytes: [UInt8] = []
         for byte: UInt8 in JSONValue(fields).encoded() {
             if byte == UInt8(ascii: "$") { bytes.append(contentsOf: "\\u0024".utf8) } else { bytes.append(byte) }
@@ -148,6 +151,7 @@ extension SidecarPlan {
         self.excludedOutboundCIDRs = json["excludedOutboundCIDRs"].elements.compactMap(\.text)
         self.excludedUIDs = json["excludedUIDs"].elements.compactMap(Manifest.int)
         if !json["metrics"].isNull { self.metrics = Metrics(json: json["metrics"]) }
+        self.gatewayHost = json["gatewayHost"].text
     }
 }
 

@@ -89,7 +89,10 @@ struct DoctorCommand: AsyncParsableCommand {
                 command: "sudo systemctl restart serai")
         case .failure(let error): return Self.noResponse(error, client)
         case .success(let reply):
-            return (reply.status == 200 ? try? reply.decoded(Report.self) : nil) ?? Self.refusal(reply, client)
+            guard reply.status == 200, let report = try? reply.decoded(Report.self) else {
+                return Self.refusal(reply, client)
+            }
+            return await PodAdvice.adapt(report, at: client)
         }
     }
 
