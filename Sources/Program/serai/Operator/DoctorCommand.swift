@@ -6,6 +6,7 @@ import JSON
 import MeshCommands
 import Terminal
 import Units
+import WebClient
 
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
@@ -50,6 +51,9 @@ struct DoctorCommand: AsyncParsableCommand {
             return Self.failure(
                 nil, "\(error)", remedy: "Mend the flag or the variable.", command: "serai doctor -help")
         }
+        // With SSL_CERT_FILE, the first settings read all CAs of the machine: 150 ms of CPU, and seconds under load. That
+        // must not count as the agent's silence.
+        _ = WebClient.Settings()
         return await Self.report(from: client)
     }
 
