@@ -77,8 +77,8 @@ def test_fewer_servers_are_refused_only_if_those_that_stay_are_down(vm):
         assert "of 3 servers run on one node" in run("serai", "doctor", "-format=json", env=vm.env, check=False).stdout
 
         stop("serai-server-2")
-        eventually(lambda: unsafe() == "", seconds=20)
-        kube.call(SERVERS + "?fieldManager=test", "PATCH", {"spec": {"replicas": 2}})
+        # It is refused until the operator has seen which server is down.
+        eventually(lambda: kube.call(SERVERS, "PATCH", {"spec": {"replicas": 2}}), seconds=20, pause=0.5)
         has_voters(vm, 2)
     finally:
         kube.kubectl("uncordon", "node-1", "node-2")
