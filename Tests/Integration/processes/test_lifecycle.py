@@ -1,5 +1,6 @@
-# takes: 200 s
+# takes: 80 s
 # needs: envoy
+# alone: three sites need a third of a core at rest, which is all that a test gets beside five others
 # root: each node has a network and a host name of its own
 """Everything works at three sites after each of some routine operations. The seed chooses them, and their sites.
 
