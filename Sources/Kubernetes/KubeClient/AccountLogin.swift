@@ -30,8 +30,7 @@ public actor AccountLogin: AgentAPI {
         agent: String, caFile: String, method: String, tokenFile: String, meta: [String: String] = [:],
         logger: Logger = Logger(label: "login")
     ) {
-        let base: String = "https://" + agent + (agent.contains(":") && !agent.hasSuffix("]") ? "" : ":8501")
-        self.agent = Trusting(caFile: caFile) { tls in APIClient(base: base) { tls } }
+        self.agent = Trusting(agent: agent, caFile: caFile)
         self.method = method
         self.tokenFile = tokenFile
         self.meta = meta
@@ -120,5 +119,13 @@ public actor AccountLogin: AgentAPI {
             life = .nanoseconds(end - start)
         }
         return Token(secret: secret, renewal: began + life / 2, expiry: began + life)
+    }
+}
+
+extension Trusting<APIClient> {
+    /// - Parameter agent: the host of an agent's HTTPS, with a port unless that is 8501.
+    public convenience init(agent: String, caFile: String) {
+        let base: String = "https://" + agent + (agent.contains(":") && !agent.hasSuffix("]") ? "" : ":8501")
+        self.init(caFile: caFile) { tls in APIClient(base: base) { tls } }
     }
 }

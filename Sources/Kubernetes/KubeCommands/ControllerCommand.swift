@@ -72,9 +72,11 @@ struct ControllerCommand: AsyncParsableCommand {
         let planner = ResourcePlanner(
             permissions: ResourcePermissions(grants: grants, releaseNamespace: self.namespace),
             datacenter: self.datacenter, clusterName: self.clusterName)
+        let access = ResourceAccess(
+            agent: self.agent, caFile: self.caFile, namespace: self.namespace, kube: kube, logger: logger)
         let resources: ResourceSync? =
             self.hasResources
-            ? ResourceSync(planner, namespace: self.namespace, identity: pod, kube: kube, serai: login, logger: logger)
+            ? ResourceSync(planner, namespace: self.namespace, identity: pod, kube: kube, serai: access, logger: logger)
             : nil
         let sync: CatalogSync? =
             self.sync == .off

@@ -24,6 +24,8 @@ public struct KubeService: KubeObject {
     public var externalIPs: [String]
     /// The addresses or host names of the load balancer.
     public var ingress: [String]
+    /// The load balancer's addresses that kube-proxy serves itself.
+    var balancedIPs: [String]
     public var ports: [Port]
     var selector: [String: String]
     var hasAffinity: Bool
@@ -39,9 +41,9 @@ public struct KubeService: KubeObject {
         self.hasAffinity = spec["sessionAffinity"].text == "ClientIP"
         self.isLocal = spec["internalTrafficPolicy"].text == "Local"
         self.externalIPs = spec["externalIPs"].elements.compactMap(\.text)
-        self.ingress = json["status"]["loadBalancer"]["ingress"].elements.compactMap {
-            $0["ip"].text ?? $0["hostname"].text
-        }
+        let ingress: [JSONValue] = json["status"]["loadBalancer"]["ingress"].elements
+        self.ingress = ingress.compactMap { $0["ip"].text ?? $0["hostname"].text }
+        self.balancedIPs = ingress.filter { $0["ipMode"].text != "Proxy" }.compactMap { $0["ip"].text }
         self.ports = spec["ports"].elements.map { port in
             Port(
                 name: port["name"].text ?? "", port: Int(port["port"].integer ?? 0),

@@ -3,9 +3,9 @@ import KubeMapping
 import Logging
 import MeshAddresses
 
-/// The shell of `ClusterAddresses`. It follows the Services, their endpoints and the meshed pods of the whole Kubernetes.
+/// The shell of `ClusterAddresses`. It follows the Services, their endpoints, the nodes and the meshed pods of the whole Kubernetes.
 public actor ClusterAddressWatcher {
-    private enum Source: CaseIterable { case services, slices, pods }
+    private enum Source: CaseIterable { case services, slices, pods, nodes }
 
     /// The saved addresses may be outdated. So proxies get them only if the API server is silent for this time after the start.
     private static let patience: Duration = .seconds(5)
@@ -74,6 +74,9 @@ public actor ClusterAddressWatcher {
                     InjectedPod.self, at: "/api/v1/pods", labels: PodInstance.injectedSelector, logger: logger
                 ) { await self.take(pod: $0) }
             }
+            group.addTask {
+                await kube.follow(NodePortHost.self, at: "/api/v1/nodes", logger: logger) { await self.take(node: $0) }
+            }
             group.addTask { await self.saveChanges() }
             await self.publishChanges()
         }
@@ -87,6 +90,14 @@ public actor ClusterAddressWatcher {
     private func take(slice change: KubeChange<EndpointSlice>) {
         change.apply(to: &self.core.slices)
         self.note(change, of: .slices)
+    }
+
+    private func take(node change: KubeChange<NodePortHost>) {
+        let before: [String: NodePortHost] = self.core.nodes
+        change.apply(to: &self.core.nodes)
+        // Most changes of a node are to its status.
+        if case .changed = change, self.core.nodes == before { return }
+        self.note(change, of: .nodes)
     }
 
     private func take(pod change: KubeChange<InjectedPod>) {
@@ -127,7 +138,8 @@ public actor ClusterAddressWatcher {
         self.isLate = true
         self.changes.continuation.yield()
         if self.published == nil, self.saved == nil {
-            self.logger.warning("sidecars get no changes until the API server has listed Services, endpoints and pods")
+            self.logger.warning(
+                "sidecars get no changes until the API server has listed Services, endpoints, nodes and pods")
         }
         var outage = Outage("saving the addresses of Services", logger: self.logger)
         var isRunning: Bool = true

@@ -68,7 +68,9 @@ public struct ConfigResource: KubeObject {
         } catch {
             throw Invalid(text: "spec: \(error.text)")
         }
-        let normal: JSONValue = (try? JSONValue.parse(entry.body)) ?? .null
+        guard let normal: JSONValue = try? JSONValue.parse(entry.body) else {
+            throw Invalid(text: "spec is nested too deeply")
+        }
         return Entry(
             json: JSONValue(fields).encoded(), content: entry.body,
             privilegedField: ["Destination", "EnvoyExtensions"].first { !normal[$0].isNull },

@@ -113,7 +113,9 @@ public struct ResourcePlanner: Sendable {
             }
             if let obstacle { return plan.tell(resource, .foreignEntry, obstacle) }
         }
-        let json: JSONValue = (try? JSONValue.parse(entry.json)) ?? .null
+        guard let json: JSONValue = try? JSONValue.parse(entry.json) else {
+            return plan.tell(resource, .invalid, "spec is nested too deeply")
+        }
         plan.writes.append(
             EntryChange(
                 name: resource.entryName, modifyIndex: stored?.modifyIndex ?? 0,

@@ -14,13 +14,29 @@ public struct AddressTable: Sendable, Equatable, Codable {
         }
     }
 
+    public struct Alias: Sendable, Hashable, Codable {
+        public var address: String
+        public var port: Int
+        /// True if a tenant has chosen the address. It could be that of a host name in the mesh.
+        public var isChosen: Bool
+
+        public init(address: String, port: Int, isChosen: Bool = false) {
+            self.address = address
+            self.port = port
+            self.isChosen = isChosen
+        }
+    }
+
     /// An address whose calls the platform spreads over backends.
     public struct Frontend: Sendable, Equatable, Codable {
         /// Whether the backends have sidecars. Those that are not ready count, too.
         public enum Sidecars: String, Sendable, Codable { case absent, mixed, everywhere }
 
-        public var address: String
+        /// Nil if only the aliases lead here.
+        public var address: String?
         public var port: Int
+        /// Node ports and external addresses. Any other meaning of such an address comes first.
+        public var aliases: [Alias] = []
         /// The key in `backends`. It has no dots. Nil leads to all instances of the first service in `meshPorts`.
         public var name: String?
         /// The config entries of the first service that a proxy may call apply to its calls.
@@ -29,7 +45,7 @@ public struct AddressTable: Sendable, Equatable, Codable {
         /// True if all calls of one caller go to one backend.
         public var hasAffinity: Bool = false
 
-        public init(address: String, port: Int, name: String?, meshPorts: [MeshPort]) {
+        public init(address: String?, port: Int, name: String?, meshPorts: [MeshPort]) {
             self.address = address
             self.port = port
             self.name = name

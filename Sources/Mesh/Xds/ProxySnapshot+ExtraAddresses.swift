@@ -3,39 +3,60 @@ import MeshPolicy
 import Units
 
 // A call to an address of the platform reaches what it would reach without the mesh, unless a config entry says otherwise.
-// It never reaches an instance with a sidecar in plain text.
 
 extension ProxySnapshot {
-    /// Call this after the addresses of the catalog were added. These take precedence.
+    /// Call this after the addresses of the catalog were added. These take precedence, except for aliases.
+    /// - Parameter known: the addresses and host names of the catalog.
     mutating func addExtraAddresses(
-        to redirected: inout TransparentConnections, _ reader: PolicyReader, _ facts: MeshFacts
+        to redirected: inout TransparentConnections, _ reader: PolicyReader, _ facts: MeshFacts,
+        known: Set<MeshInstance.Place>
     ) {
         var callable: [String: Upstream] = [:]
         for upstream in self.upstreams where upstream.bind == nil && upstream.chainName == upstream.identity.service {
             callable[upstream.identity.service] = upstream
         }
+        let portsOfNames: Set<Int> = Set(known.filter { IPAddress($0.address) == nil }.map(\.port))
+        var aliases: [(place: MeshInstance.Place, destination: TransparentConnections.Destination)] = []
         for frontend in facts.extraAddresses.frontends {
-            let place = MeshInstance.Place(address: frontend.address, port: frontend.port)
-            guard let first: AddressTable.MeshPort = frontend.meshPorts.first else { continue }
-            guard let name: String = frontend.name else {
-                // An intention alone must not divert the calls of a service that is still outside of the mesh.
-                if facts.meshed.contains(first.service) { redirected.virtualPorts[place] = .service(first.service) }
-                continue
+            guard
+                let destination: TransparentConnections.Destination = self.add(
+                    frontend, callable: callable, takesPlain: !redirected.closesOthers, reader, facts)
+            else { continue }
+            if let address = frontend.address {
+                redirected.virtualPorts[MeshInstance.Place(address: address, port: frontend.port)] = destination
             }
-            let allowed: AddressTable.MeshPort? = frontend.meshPorts.first { callable[$0.service] != nil }
-            // Backends without a sidecar take all callers. The others refuse this one by themselves.
-            guard allowed != nil || frontend.sidecars == .mixed else {
-                if frontend.sidecars == .everywhere { redirected.virtualPorts[place] = .closed }
-                continue
+            aliases += frontend.aliases.filter { !($0.isChosen && portsOfNames.contains($0.port)) }.map {
+                (MeshInstance.Place(address: $0.address, port: $0.port), destination)
             }
-            let chosen = Selection.Backends(
-                name: name, meshPorts: frontend.meshPorts, hasAffinity: frontend.hasAffinity,
-                takesPlain: !redirected.closesOthers)
-            let port: AddressTable.MeshPort = allowed ?? first
-            let whole: Upstream = callable[port.service] ?? Upstream(toward: port.service, self.settings, reader, facts)
-            redirected.virtualPorts[place] = self.add(.backends(chosen), of: whole, port: port.name)
         }
         self.addWorkloads(callable: callable, to: &redirected, reader, facts)
+        for (place, destination) in aliases where redirected.virtualPorts[place] == nil {
+            if redirected.virtual[place.address] == nil, !known.contains(place) {
+                redirected.virtualPorts[place] = destination
+            }
+        }
+    }
+
+    /// Nil leaves its calls to the platform.
+    private mutating func add(
+        _ frontend: AddressTable.Frontend, callable: [String: Upstream], takesPlain: Bool, _ reader: PolicyReader,
+        _ facts: MeshFacts
+    ) -> TransparentConnections.Destination? {
+        guard let first: AddressTable.MeshPort = frontend.meshPorts.first else { return nil }
+        guard let name: String = frontend.name else {
+            // An intention alone must not divert the calls of a service that is still outside of the mesh.
+            return facts.meshed.contains(first.service) ? .service(first.service) : nil
+        }
+        let allowed: AddressTable.MeshPort? = frontend.meshPorts.first { callable[$0.service] != nil }
+        // Backends without a sidecar take all callers. The others refuse this one by themselves.
+        guard allowed != nil || frontend.sidecars == .mixed else {
+            return frontend.sidecars == .everywhere ? .closed : nil
+        }
+        let chosen = Selection.Backends(
+            name: name, meshPorts: frontend.meshPorts, hasAffinity: frontend.hasAffinity, takesPlain: takesPlain)
+        let port: AddressTable.MeshPort = allowed ?? first
+        let whole: Upstream = callable[port.service] ?? Upstream(toward: port.service, self.settings, reader, facts)
+        return self.add(.backends(chosen), of: whole, port: port.name)
     }
 
     private mutating func addWorkloads(

@@ -72,7 +72,7 @@ extension ProxySnapshot {
             self.addPorts(known.ports, of: upstream, at: addresses[service]?.text, to: &redirected, &claims)
             if let destination = settings.destination { self.add(destination, of: upstream, &claims) }
         }
-        self.addExtraAddresses(to: &redirected, reader, facts)
+        self.addExtraAddresses(to: &redirected, reader, facts, known: Set(claims.all.keys))
         var ambiguous: Set<Problem> = []
         for (place, claimed) in claims.all {
             // A virtual address belongs to its service, whatever an instance says of itself.

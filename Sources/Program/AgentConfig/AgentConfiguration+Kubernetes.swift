@@ -4,6 +4,8 @@ extension AgentConfiguration {
         public var nodeName: String = ""
         /// Empty for none.
         public var namesFile: String = ""
+        /// `NAMESPACE/NAME`, or empty.
+        public var namesConfigMap: String = ""
         public init() {}
     }
 }
@@ -16,5 +18,8 @@ extension ConfigurationKeys {
         .used(
             "kubernetes.names_file", .text(\.kubernetes.namesFile),
             "a JSON file with the service names that each namespace may use; it is read every 2 s"),
+        .used(
+            "kubernetes.names_config_map", .text(\.kubernetes.namesConfigMap),
+            "`NAMESPACE/NAME` of a ConfigMap with that JSON under `names`; it is watched, and replaces the file"),
     ]
 }

@@ -146,6 +146,9 @@ extension AgentConfiguration {
         if self.kubernetes.nodeName.isEmpty, !self.kubernetes.namesFile.isEmpty {
             remarks.append("kubernetes.names_file has no effect without kubernetes.node_name")
         }
+        if self.kubernetes.nodeName.isEmpty, !self.kubernetes.namesConfigMap.isEmpty {
+            remarks.append("kubernetes.names_config_map has no effect without kubernetes.node_name")
+        }
         if !self.server, self.http.rates.mode != .disabled {
             remarks.append(
                 "limits.request_limits has no effect on a client agent: set it on the servers, or use limits.rpc_rate")

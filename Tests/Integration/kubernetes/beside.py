@@ -31,6 +31,7 @@ class Machine:
         self.folder.mkdir(parents=True, exist_ok=True)
         self.ca_file = self.folder / "data/ca.pem"
         self.env = {"CONSUL_HTTP_ADDR": f"127.0.0.1:{port}", "CONSUL_HTTP_TOKEN": token}
+        self.env["CONSUL_GRPC_ADDR"] = f"127.0.0.1:{port + 2}"
         self.stack = contextlib.ExitStack()
 
     @contextlib.contextmanager

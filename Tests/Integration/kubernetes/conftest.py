@@ -20,7 +20,7 @@ from beside import Machine
 #: This order needs the fewest installations.
 ORDER = [
     "beliefs", "sync", "guide", "outside", "releases", "catalog", "mesh", "transparent", "services", "resources",
-    "platform", "sites", "operator", "restarts",
+    "platform", "sites", "operator", "restarts", "secondary",
 ]  # fmt: skip
 
 

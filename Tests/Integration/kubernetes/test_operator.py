@@ -6,8 +6,8 @@ import re
 import kube
 import pytest
 from apps import App
-from harness import Failed, eventually, run, stays
-from releases import COMPONENT, upgrade
+from harness import Failed, eventually, request, run, stays
+from releases import COMPONENT, secret, upgrade
 from traffic import calls, writes
 
 SERVERS = kube.path("statefulsets", "serai", "serai-server")
@@ -41,6 +41,28 @@ def test_deleted_access_comes_back(vm):
         return [one["ModifyIndex"] for kind in kinds for one in vm.call(f"/v1/acl/{kind}")]
 
     stays(records, records().__eq__, seconds=12, pause=1)
+
+
+def test_dns_goes_on_while_the_tokens_are_replaced(vm):
+    pod = App("plain", meshed=False).start().pod()
+    address = kube.call(kube.path("services", "serai", "serai-dns"))["spec"]["clusterIP"]
+    old = [secret(name) for name in ("serai-dns", "serai-resources", "serai-metrics")]
+    kube.kubectl("-n", "serai", "delete", "secret", "serai-dns", "serai-resources", "serai-metrics")
+
+    def statuses():
+        for _ in range(2):
+            query = ("-n", "apps", "exec", pod.name, "--", "nslookup", "-type=a", "node-1.node.consul", address)
+            responses.append(run("kubectl", *query, check=False).stdout)
+        url = f"http://127.0.0.1:{vm.port}/v1/acl/token/self"
+        return [request(url, headers={"X-Consul-Token": token}).status for token in old]
+
+    responses = []
+    eventually(statuses, [200, 403, 403].__eq__, seconds=20, pause=1)
+    kube.resource("ServiceDefaults", "apps", name := kube.unique("apps-late"), protocol="http")
+    eventually(lambda: vm.call(f"/v1/config/service-defaults/{name}"), seconds=30)
+    eventually(statuses, [403, 403, 403].__eq__, seconds=150, pause=2)
+    statuses()
+    assert all("Name:" in text for text in responses)
 
 
 def test_servers_grow_shrink_and_roll_back(vm):

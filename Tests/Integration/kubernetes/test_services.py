@@ -5,6 +5,7 @@ import random
 import time
 
 import kube
+import pytest
 import releases
 from apps import App
 from harness import Load, eventually, stays
@@ -171,13 +172,31 @@ def test_a_service_keeps_its_affinity_its_undeclared_port_and_its_failover(vm):
     caller.reaches(spare.url, "other")
 
 
-def test_a_deny_holds_for_a_pod_that_also_listens_around_its_sidecar(vm):
-    safe, web = App("safe", transparent_proxy="false").start().expose(), App("web").start()
-    vm.allow(web.name, safe.name)
-    callee, caller = safe.pod(), web.pod()
-    urls = [safe.url, f"http://{callee.address}:8080"]
+@pytest.mark.parametrize("is_transparent", ["true", "false"])
+def test_intentions_decide_at_each_address_of_a_pod(vm, is_transparent):
+    """A pod in explicit mode also listens around its sidecar."""
+    api, web = App("api", transparent_proxy=is_transparent).start().expose("LoadBalancer"), App("web").start()
+    place = kube.path("services", "apps", api.name)
+    [port] = kube.call(place, "PATCH", {"spec": {"externalIPs": ["192.0.2.1"]}})["spec"]["ports"]
+    kube.call(place + "/status", "PATCH", {"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.2"}]}}})
+    vm.allow(web.name, api.name)
+    callee, caller = api.pod(), web.pod()
+    urls = [api.url, f"http://{callee.address}:8080", "http://192.0.2.1", "http://192.0.2.2"]
+    urls += [f"http://{node}:{port['nodePort']}" for node in ("10.77.0.11", "10.77.0.12")]
     for url in urls:
-        caller.reaches(url, "safe")
-    vm.allow(web.name, safe.name, "deny")
+        caller.reaches(url, "api")
+    vm.allow(web.name, api.name, "deny")
     eventually(lambda: not any(caller.call(url).ok for url in urls), seconds=10)
     stays(lambda: not any(caller.call(url).ok for url in urls), seconds=3)
+
+
+def test_a_new_grant_applies_to_services_at_once(vm):
+    caller = App("web").start()
+    try:
+        releases.upgrade("--set=names.fresh={fresh-*}", "--wait")
+        api = App("api", "fresh").start().expose()
+        vm.allow(caller.name, api.name)
+        api.pod()
+        eventually(lambda: caller.pod().call(f"{api.url}.fresh").text, "api".__eq__, seconds=5)
+    finally:
+        releases.upgrade("--set-json=names.fresh=[]", "--wait")

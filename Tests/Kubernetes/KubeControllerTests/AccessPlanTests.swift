@@ -40,7 +40,7 @@ import Units
                     let isGateway = hasGateway && namespace == "serai" && account == "mesh-gateway"
                     let isGranted: Bool = grants.allows(account, in: namespace) || isGateway
                     let isController: Bool =
-                        (syncs || hasResources) && namespace == "serai" && account == "serai-controller"
+                        syncs && namespace == "serai" && account == "serai-controller"
                     #expect(bound.contains("service") == isGranted, "\(identity) with \(patterns)")
                     #expect(bound.contains("policy") == isController, "\(identity)")
 

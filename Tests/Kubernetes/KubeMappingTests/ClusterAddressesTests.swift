@@ -9,9 +9,9 @@ import Testing
         var core = ClusterAddresses(node: "n1")
 
         /// The pod has the address 10.1.0.NUMBER, the uid `uNUMBER`, and the default port 8080.
-        mutating func pod(_ number: Int, account: String = "api", exists: Bool = true) throws {
+        mutating func pod(_ number: Int, account: String = "api", exists: Bool = true, excluded: Int = 7000) throws {
             var plan = SidecarPlan(service: account, agent: "agent", authMethod: "method")
-            (plan.port, plan.isTransparent, plan.excludedInboundPorts) = (8080, true, [7000])
+            (plan.port, plan.isTransparent, plan.excludedInboundPorts) = (8080, true, [excluded])
             plan.upstreams = [.init(name: "db", port: 5432)]
             let text = String(decoding: JSONValue.string(plan.text).encoded(), as: UTF8.self)
             let json = try JSONValue.parse(
@@ -98,6 +98,44 @@ import Testing
         #expect(self.places(try world.service([2: ""])) == ["10.1.0.2:8080"])
         #expect(try world.service([:]).frontends.map(\.meshPorts) == [[.init(service: "api")]])
         #expect(try world.service(spec: #""selector": {"a": "c"}"#, [2: ""]).frontends.isEmpty)
+    }
+
+    @Test(arguments: ["Cluster", "Local"]) func otherAddressesLeadToTheEndpointsOnAllNodes(policy: String) throws {
+        var world = World()
+        for number in 1...2 { try world.pod(number) }
+        let addresses = ["InternalIP": "10.0.0.1", "ExternalIP": "192.0.2.1", "Hostname": "n1"]
+            .map { #"{"type": "\#($0)", "address": "\#($1)"}"# }.joined(separator: ",")
+        world.core.nodes["n1"] = NodePortHost(try JSONValue.parse(#"{"status": {"addresses": [\#(addresses)]}}"#))
+        let spec = """
+            "ports": [{"port": 80, "nodePort": 30080}], "internalTrafficPolicy": "\(policy)",
+            "externalIPs": ["192.0.2.2", "10.96.0.7", "10.1.0.2", "2001:db8::1"]},
+            "status": {"loadBalancer": {"ingress": [
+                {"ip": "192.0.2.3"}, {"ip": "192.0.2.4", "ipMode": "Proxy"}, {"hostname": "example.com"}]}
+            """
+        let table = try world.service(spec: spec, [1: "", 2: ""])
+        #expect(
+            table.frontends.flatMap(\.aliases).map { "\($0.address):\($0.port)" } == [
+                "192.0.2.3:80", "192.0.2.2:80", "10.0.0.1:30080", "192.0.2.1:30080",
+            ])
+        for frontend in table.frontends {
+            #expect(table.backends[frontend.name ?? ""]?.count == (frontend.aliases.isEmpty ? 1 : 2))
+        }
+        #expect(table.frontends.compactMap(\.address) == ["10.96.0.7"])
+    }
+
+    @Test(arguments: [2, 5000]) func aNodePortHasABoundAndLeavesAPublicPortAlone(nodes: Int) throws {
+        var world = World()
+        for number in 1...nodes {
+            let address = #"{"type": "InternalIP", "address": "10.9.\#(number / 256).\#(number % 256)"}"#
+            let json = #"{"metadata": {"name": "n\#(number)"}, "status": {"addresses": [\#(address)]}}"#
+            world.core.nodes["n\(number)"] = NodePortHost(try JSONValue.parse(json))
+        }
+        let spec = #""ports": [{"port": 80, "nodePort": 30080}]"#
+        try world.pod(1)
+        let addresses = try world.service(spec: spec, [1: ""]).frontends.flatMap(\.aliases).map(\.address)
+        #expect(addresses == (nodes == 2 ? ["10.9.0.1", "10.9.0.2"] : ["10.9.0.1"]))
+        try world.pod(1, excluded: 8080)
+        #expect(try world.service(spec: spec, [1: ""]).frontends.map(\.aliases) == [[]])
     }
 
     @Test func aGrantedNameLeadsElsewhereButNotToPodsThatTheSelectorLeavesOut() throws {

@@ -116,6 +116,37 @@ struct RedirectionTests {
         #expect(try self.chain(stage, "10.1.0.1") == "closed")
     }
 
+    @Test func anAliasFollowsItsFrontendAndTakesNoOtherAddress() throws {
+        var table = AddressTable()
+        for (number, service) in ["denied", "api"].enumerated() {
+            var frontend = AddressTable.Frontend(
+                address: "10.96.0.\(number)", port: 80, name: service, meshPorts: [.init(service: service)])
+            frontend.sidecars = .everywhere
+            frontend.aliases = [.init(address: "192.0.2.\(number)", port: 80)]
+            table.frontends.append(frontend)
+        }
+        table.workloads = [
+            .init(service: "api", address: "10.1.0.1", sidecarPort: 20_000, ports: [80: ""], isRedirected: true)
+        ]
+        let taken = ["10.96.0.1", "10.1.0.1", VirtualAddress(for: "api", attempt: 0).text]
+        table.frontends[0].aliases += taken.map { .init(address: $0, port: 80) }
+        let stage = try self.stage(with: table)
+        #expect(try ["192.0.2.0", "192.0.2.1"].map { try self.chain(stage, $0) } == ["closed", "backends-api~api"])
+        #expect(try taken.map { try self.chain(stage, $0) } == ["backends-api~api", "dialed~api", "api"])
+    }
+
+    @Test(arguments: [false, true]) func noTenantTakesTheCallsOfAHostName(isChosen: Bool) throws {
+        var table = AddressTable()
+        table.frontends = [.init(address: "10.96.0.1", port: 80, name: "a", meshPorts: [.init(service: "api")])]
+        table.frontends[0].aliases = [.init(address: "192.0.2.1", port: 80, isChosen: isChosen)]
+        let stage = try self.stage(with: table)
+        try self.perform(
+            #"entry {"Kind":"service-defaults","Name":"later","Destination":{"Addresses":["pay.example"],"Port":80}}"#,
+            on: stage)
+        let listener = try #require(stage.held[1]).read(.listener, Self.listener, as: EnvoyListener.self)
+        #expect(listener.filterChainMatcher.textFormatString().contains("192.0.2.1") != isChosen)
+    }
+
     @Test func aPortThatTheSidecarLacksDoesNotLeadToItsDefaultPort() throws {
         let held = try #require(try self.stage(with: AddressTable()).held[1])
         let name = try #require(held[.listener].keys.first { $0.hasPrefix("public_listener") })

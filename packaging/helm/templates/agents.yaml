@@ -12,10 +12,17 @@ kind: ClusterRole
 metadata: {name: serai-agent}
 rules:
   - {apiGroups: [""], resources: [pods], verbs: [get, list, watch]}
-  - {apiGroups: [""], resources: [services], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [services, nodes], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
 ---
 {{ include "serai.binding" (list . "ClusterRole" "serai-agent") }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: serai-agent, namespace: {{ $namespace }}}
+rules: [{apiGroups: [""], resources: [configmaps], resourceNames: [serai-agent], verbs: [list, watch]}]
+---
+{{ include "serai.binding" (list . "Role" "serai-agent") }}
 {{- if not .Values.agents.priorityClassName }}
 ---
 # Some providers keep system-node-critical for kube-system.
@@ -31,7 +38,7 @@ metadata: {name: serai-agent, namespace: {{ $namespace }}}
 data:
   chart.json: {{ quote $chart }}
   values.json: {{ quote $values }}
-  # The agent rereads this file.
+  # Agents watch this key.
   {{- $names := include "serai.names" . | fromJson }}
   {{- if include "serai.gateways" . }}{{ $_ := set $names .Release.Namespace (list "mesh-gateway") }}{{ end }}
   names: {{ toJson $names | quote }}
@@ -118,7 +125,8 @@ spec:
             - -node=$(NODE_NAME){{ if $joinToken }}-{{ .Values.clusterName }}{{ end }}
             - -bind=$(POD_IP)
             {{- include "serai.nodeMeta" . | nindent 12 }}
-            - -hcl=kubernetes { node_name = "$(NODE_NAME)" }
+            # Meshed pods outlast mesh.enabled, so the agent always watches for their end.
+            - -hcl=kubernetes { node_name = "$(NODE_NAME)", names_config_map = "{{ .Release.Namespace }}/serai-agent" }
           env:
             - {name: CLUSTER_ID, valueFrom: {configMapKeyRef: {name: serai-ca, key: cluster-id}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}

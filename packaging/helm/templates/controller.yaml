@@ -46,6 +46,9 @@ rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [serai-sync, serai-resources], verbs: [get, update]}
   {{- end }}
+  {{- if $hasResources }}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [serai-resources], verbs: [get]}
+  {{- end }}
   {{- if $mesh.enabled }}
   - {apiGroups: [""], resources: [secrets], resourceNames: [serai-webhook], verbs: [get, update]}
   {{- end }}

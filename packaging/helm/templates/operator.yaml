@@ -11,7 +11,7 @@ metadata: {name: serai-operator, namespace: {{ $namespace }}}
 rules:
   - {apiGroups: [""], resources: [secrets, configmaps, events], verbs: [create]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [serai-ca, serai-operator], verbs: [get, patch]}
-  - {apiGroups: [""], resources: [secrets], resourceNames: [serai-dns, serai-metrics], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [serai-dns, serai-metrics, serai-resources], verbs: [get, patch]}
   {{- if $external.addresses }}
   - {apiGroups: [""], resources: [secrets], resourceNames: [{{ quote $external.aclTokenSecret }}], verbs: [get]}
   {{- else }}

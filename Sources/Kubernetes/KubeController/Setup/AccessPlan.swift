@@ -39,9 +39,6 @@ public struct AccessPlan: Sendable {
         self.hasGateway = hasGateway
     }
 
-    /// True if the controller needs a token.
-    var hasController: Bool { self.syncs || self.hasResources }
-
     /// The chart's pods have their own auth method, so others can't use up its tokens. No cluster's name has an underscore.
     public static func syncMethod(of clusterName: String) -> String { clusterName + "_sync" }
 
@@ -55,21 +52,24 @@ public struct AccessPlan: Sendable {
     var metricsName: String { "k8s-metrics-\(self.clusterName)" }
     static let metricsPolicy: String = #"agent_prefix "" { policy = "read" }"#
 
-    /// One policy serves both jobs. A second one would reach a running controller only with its next login.
-    var syncPolicy: String {
-        let sync: String = """
-            node "\(self.syncName)" { policy = "write" }
-            session "\(self.syncName)" { policy = "write" }
-            node_prefix "" { policy = "read" }
+    var resourcesName: String { "k8s-resources-\(self.clusterName)" }
 
-            """
-        let services: String =
-            self.hasResources
-            ? """
+    /// A login's token is local, and so can't write config entries from a secondary datacenter. This is for a shared one.
+    var resourcesPolicy: String {
+        guard self.hasResources else { return "# Custom resources are off." }
+        return """
             service_prefix "" { policy = "write", intentions = "write" }
             mesh = "write"
-            """ : #"service_prefix "" { policy = "write" }"#
-        return (self.syncs ? sync : "") + services
+            """
+    }
+
+    var syncPolicy: String {
+        """
+        node "\(self.syncName)" { policy = "write" }
+        session "\(self.syncName)" { policy = "write" }
+        node_prefix "" { policy = "read" }
+        service_prefix "" { policy = "write" }
+        """
     }
 
     static let dnsPolicy: String = """
@@ -87,7 +87,7 @@ public struct AccessPlan: Sendable {
                     selector: Self.selector(GatewayEntrance.name, in: self.namespace), bindType: "service",
                     bindName: GatewayEntrance.name))
         }
-        if self.hasController {
+        if self.syncs {
             let selector: String = Self.selector(Self.controller, in: self.namespace)
             rules.append(
                 Rule(
@@ -123,7 +123,7 @@ public struct AccessPlan: Sendable {
         let isService: Bool = token["ServiceIdentities"].elements.contains { $0["ServiceName"].text == account }
         let isGateway: Bool = self.hasGateway && namespace == self.namespace && account == GatewayEntrance.name
         if isService, !isGateway, !self.grants.allows(account, in: namespace) { return true }
-        let maySync: Bool = self.hasController && namespace == self.namespace && account == Self.controller
+        let maySync: Bool = self.syncs && namespace == self.namespace && account == Self.controller
         return !maySync && token["Policies"].elements.contains { $0["Name"].text == self.syncName }
     }
 }

@@ -1,6 +1,7 @@
 import APIClient
 import Certificates
 import Cryptography
+import FoundationEssentials
 import JSON
 import KubeClient
 import KubeMapping
@@ -25,6 +26,8 @@ public struct ChartAccess: Sendable {
 
     /// The description of the chart's objects. The operator's own binding rules have another one, and stay.
     private static let mark: String = "managed-by=serai-chart"
+    /// A kubelet updates the file of a Secret up to 90 s late.
+    private static let mountSeconds: Int64 = 120
 
     private let plan: AccessPlan
     private let logins: Logins
@@ -58,12 +61,14 @@ public struct ChartAccess: Sendable {
     /// - Parameters:
     ///   - ownsServers: true also brings the servers' join token and the CA up to date.
     ///   - checksTokens: false lists the tokens of logins only after the deletion of a binding rule.
-    func reconcile(ownsServers: Bool, checksTokens: Bool) async throws {
+    ///   - isRepeated: true leaves the deletion of an earlier token for DNS to a later run, when agents have the new one.
+    func reconcile(ownsServers: Bool, checksTokens: Bool, isRepeated: Bool = false) async throws {
         let keys = ChartKeys(namespace: self.plan.namespace, kube: self.kube, logger: self.logger)
         // The methods come first, because they claim the cluster's name.
         for method in self.plan.methods { try await self.writeMethod(method, ownsServers: ownsServers, opens: false) }
-        try await self.writeToken(keys.dnsToken(), policy: self.plan.dnsName, rules: AccessPlan.dnsPolicy)
-        if self.plan.hasController { _ = try await self.writePolicy(self.plan.syncName, self.plan.syncPolicy) }
+        try await self.writeToken(
+            keys.dnsToken(), policy: self.plan.dnsName, rules: AccessPlan.dnsPolicy, isMounted: isRepeated)
+        if self.plan.syncs { _ = try await self.writePolicy(self.plan.syncName, self.plan.syncPolicy) }
         for method in self.plan.methods {
             let hasDeleted: Bool = try await self.writeRules(of: method)
             try await self.writeMethod(method, ownsServers: ownsServers, opens: true)
@@ -153,7 +158,8 @@ public struct ChartAccess: Sendable {
     }
 
     /// Deletes the tokens of earlier Secrets.
-    func writeToken(_ secret: String, policy name: String, rules: String) async throws {
+    /// - Parameter isMounted: true keeps them until all kubelets have updated their files.
+    func writeToken(_ secret: String, policy name: String, rules: String, isMounted: Bool = false) async throws {
         let policy: String = try await self.writePolicy(name, rules)
         // The accessor follows from the secret, so that a later run finds the token.
         let hash: [UInt8] = SHA256.hash("accessor \(secret)".utf8).bytes
@@ -169,6 +175,12 @@ public struct ChartAccess: Sendable {
             // The token has another policy after a change of the cluster's name.
             let old: AgentReply = try await self.serai.send(.GET, "/v1/acl/token/\(accessor)", timeout: .seconds(15))
             try await self.put(old.status == 200 ? "token/\(accessor)" : "token", JSONValue(token), about: name)
+        }
+        if isMounted {
+            let created: String? = tokens.first { $0["AccessorID"].text == accessor }?["CreateTime"].text
+            guard let time = created.flatMap(RFC3339.parse),
+                Int64(Date().timeIntervalSince1970) - Int64(time / 1_000_000_000) > Self.mountSeconds
+            else { return }
         }
         for token in tokens where token["Description"].text == mark && token["AccessorID"].text != accessor {
             try await self.delete("token", token["AccessorID"])

@@ -14,6 +14,7 @@ public struct ChartKeys: Sendable {
     private static let serverTokenSeconds: Int64 = 50 * 365 * UnixSeconds.day
 
     static let adminSecret: String = "serai-admin"
+    static let resourcesSecret: String = "serai-resources"
 
     private let kube: KubeClient
     private let base: String
@@ -74,6 +75,8 @@ public struct ChartKeys: Sendable {
     func dnsToken() async throws -> String { try await self.accessToken("serai-dns", slot: "dns") }
 
     func metricsToken() async throws -> String { try await self.accessToken("serai-metrics", slot: nil) }
+
+    func resourcesToken() async throws -> String { try await self.accessToken(Self.resourcesSecret, slot: nil) }
 
     /// Replaces the servers' join token and the CA after a rotation of the cluster key, and the token after its revocation.
     func follow(_ serai: any AgentAPI) async throws {

@@ -91,9 +91,11 @@ public final class ChartOperator: Sendable {
                     self.plan, logins: self.logins, kube: self.kube, serai: try await self.serai(), logger: self.logger)
                 let wasSetUp: Bool = try await self.keys.revisionWithAccess() == self.revision
                 if wasSetUp, try await access.isAbsent() { throw Self.emptyServers }
-                try await access.reconcile(ownsServers: self.external == nil, checksTokens: hasFailed)
+                try await access.reconcile(ownsServers: self.external == nil, checksTokens: hasFailed, isRepeated: true)
                 try await access.writeToken(
                     self.keys.metricsToken(), policy: self.plan.metricsName, rules: AccessPlan.metricsPolicy)
+                try await access.writeToken(
+                    self.keys.resourcesToken(), policy: self.plan.resourcesName, rules: self.plan.resourcesPolicy)
                 if !wasSetUp { try await self.keys.note(revisionWithAccess: self.revision) }
                 self.isReady.store(true, ordering: .relaxed)
                 (reported, hasFailed) = (nil, false)
@@ -110,9 +112,15 @@ public final class ChartOperator: Sendable {
         }
     }
 
-    /// False if the Event could not be created. The log has the failure in any case.
-    private func report(_ error: any Error) async -> Bool {
-        (try? await self.kube.warn(of: self.pod, kind: "Pod", reason: "SetupFailed", message: "\(error)")) != nil
+    /// False if the Event could not be created.
+    private func report(_ failure: any Error) async -> Bool {
+        do {
+            try await self.kube.warn(of: self.pod, kind: "Pod", reason: "SetupFailed", message: "\(failure)")
+            return true
+        } catch {
+            self.logger.warning("can't create the Event SetupFailed", metadata: ["reason": "\(error)"])
+            return false
+        }
     }
 
     private func keepServers() async {

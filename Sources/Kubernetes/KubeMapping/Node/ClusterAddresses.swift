@@ -18,6 +18,8 @@ public struct ClusterAddresses: Sendable {
         var backend: AddressTable.Backend
         /// False if its sidecar will never open the port.
         var isOpen: Bool = true
+        /// True if the pod also takes calls from outside of the mesh at this port, as an ingress controller does.
+        var isPublic: Bool = false
     }
 
     /// The work of one `table`.
@@ -32,6 +34,9 @@ public struct ClusterAddresses: Sendable {
         var offered: [String: Set<Int>] = [:]
         /// The uids of the pods that a slice has.
         var referenced: Set<String> = []
+        var clusterIPs: Set<String> = []
+        var nodeAddresses: (all: [String], own: [String]) = ([], [])
+        var nodePorts: Int = 0
 
         /// Anybody can give a pod the label and the variable of a sidecar. The webhook admits no longer name.
         func admits(_ pod: InjectedPod) -> Bool {
@@ -42,11 +47,15 @@ public struct ClusterAddresses: Sendable {
 
     /// Each named port is a filter chain and a cluster of its sidecar.
     private static let mostPorts: Int = 100
+    /// Each node port at each address is an entry in the listener of each sidecar. Further ports count only at the own node.
+    private static let mostNodePorts: Int = 4096
 
     /// By key.
     public var services: [String: KubeService] = [:]
     /// By key.
     public var slices: [String: EndpointSlice] = [:]
+    /// By key.
+    public var nodes: [String: NodePortHost] = [:]
     /// By the name of the frontend. A Service stays in the mesh while its pods come and go, so its callers keep their
     /// connections, and its failover works without any pod.
     public var memories: [String: Memory] = [:]
@@ -78,6 +87,12 @@ public struct ClusterAddresses: Sendable {
             guard let address = pod.address, pass.owners[address] == nil || !pod.meta.isTerminating else { continue }
             pass.owners[address] = pod.meta.uid
         }
+        pass.clusterIPs = Set(self.services.values.flatMap(\.clusterIPs))
+        func addresses(of nodes: [NodePortHost]) -> [String] {
+            Set(nodes.flatMap { $0.internalAddresses + [$0.address ?? ""] }).sorted()
+        }
+        let nodes: [NodePortHost] = Array(self.nodes.values)
+        pass.nodeAddresses = (addresses(of: nodes), addresses(of: nodes.filter { $0.meta.name == self.node }))
         let slices: [String: [EndpointSlice]] = Dictionary(
             grouping: self.slices.sorted { $0.key < $1.key }.map(\.value), by: \.service)
         for (key, service) in self.services.sorted(by: { $0.key < $1.key }) {
@@ -119,6 +134,7 @@ public struct ClusterAddresses: Sendable {
             let pod: InjectedPod = self.pods[uid], let sidecar: InjectedPod.Sidecar = pod.sidecar
         else { return target }
         pass.referenced.insert(uid)
+        target.isPublic = sidecar.excludedPorts.contains(port)
         guard let name: String = sidecar.name(of: port) else { return target }
         guard pass.admits(pod) else { return nil }
         target.backend = AddressTable.Backend(
@@ -155,8 +171,38 @@ public struct ClusterAddresses: Sendable {
             if !pass.accounts.contains(named) || service.selector.isEmpty { frontend.name = nil }
         }
         if frontend.meshPorts.isEmpty { return }
-        pass.table.frontends.append(frontend)
-        if frontend.name != nil { pass.table.backends[name] = self.backends(of: service, among: targets) }
+        func add(_ frontend: AddressTable.Frontend, isLocal: Bool) {
+            pass.table.frontends.append(frontend)
+            if let name = frontend.name { pass.table.backends[name] = self.backends(among: targets, isLocal: isLocal) }
+        }
+        let aliases: [AddressTable.Alias] =
+            (targets.contains(where: \.isPublic) ? [] : Self.aliases(of: service, port, &pass))
+            .filter { $0.address.contains(":") == address.contains(":") }
+        if service.isLocal {
+            add(frontend, isLocal: true)
+            if aliases.isEmpty { return }
+            // The traffic policy applies only to the cluster IP.
+            (frontend.address, frontend.name) = (nil, frontend.name.map { $0 + "_external" })
+        }
+        frontend.aliases = aliases
+        add(frontend, isLocal: false)
+    }
+
+    /// The other addresses at which kube-proxy takes the calls of pods.
+    private static func aliases(of service: KubeService, _ port: KubeService.Port, _ pass: inout Pass) -> [AddressTable
+        .Alias]
+    {
+        var aliases: [AddressTable.Alias] = service.balancedIPs.map { .init(address: $0, port: port.port) }
+        for address in service.externalIPs where !pass.clusterIPs.contains(address) && pass.owners[address] == nil {
+            aliases.append(.init(address: address, port: port.port, isChosen: true))
+        }
+        if let number: Int = port.nodePort {
+            pass.nodePorts += pass.nodeAddresses.all.count
+            let addresses: [String] =
+                pass.nodePorts <= Self.mostNodePorts ? pass.nodeAddresses.all : pass.nodeAddresses.own
+            aliases += addresses.map { .init(address: $0, port: number) }
+        }
+        return aliases.filter { IPAddress($0.address) != nil }
     }
 
     /// Each once. The preferred service comes first, and a default port comes before named ones.
@@ -169,8 +215,8 @@ public struct ClusterAddresses: Sendable {
     }
 
     /// The endpoints that kube-proxy would use. An endpoint can be in two slices.
-    private func backends(of service: KubeService, among targets: [Target]) -> [AddressTable.Backend] {
-        let near: [Target] = targets.filter { $0.isOpen && (!service.isLocal || $0.endpoint.node == self.node) }
+    private func backends(among targets: [Target], isLocal: Bool) -> [AddressTable.Backend] {
+        let near: [Target] = targets.filter { $0.isOpen && (!isLocal || $0.endpoint.node == self.node) }
         let ready: [Target] = near.filter(\.endpoint.getsCalls)
         let chosen: [Target] = ready.isEmpty ? near.filter(\.endpoint.isLastResort) : ready
         var seen: Set<AddressTable.Backend> = []

@@ -56,13 +56,16 @@ public struct EndpointSlice: KubeObject {
 /// Where the node ports of a node are reached.
 public struct NodePortHost: KubeObject {
     public let meta: ObjectMeta
+    /// For callers outside.
     let address: String?
+    let internalAddresses: [String]
 
     public init(_ json: JSONValue) {
         let all: [JSONValue] = json["status"]["addresses"].elements
         func first(_ type: String) -> String? { all.first { $0["type"].text == type }?["address"].text }
         self.meta = ObjectMeta(of: json).bare
         self.address = first("ExternalIP") ?? first("InternalIP")
+        self.internalAddresses = all.filter { $0["type"].text == "InternalIP" }.compactMap { $0["address"].text }
     }
 }
 

@@ -11,7 +11,8 @@ import Xds
 struct KubernetesPart: NodePart {
     private let pods: PodWatcher
     private let addresses: ClusterAddressWatcher
-    private let namesFile: String
+    private let settings: AgentConfiguration.Kubernetes
+    private let kube: KubeClient
     private let logger: Logger
     private let task: BackgroundTask = .init()
 
@@ -19,7 +20,10 @@ struct KubernetesPart: NodePart {
     init?(_ node: NodeContext, agent: LocalAgent, xds: Xds, callers: any CallerDirectory) throws {
         let settings: AgentConfiguration.Kubernetes = node.configuration.kubernetes
         if settings.nodeName.isEmpty { return nil }
-        self.namesFile = settings.namesFile
+        guard settings.namesConfigMap.isEmpty || settings.namesConfigMap.split(separator: "/").count == 2 else {
+            throw AgentFailure("kubernetes.names_config_map must be NAMESPACE/NAME")
+        }
+        self.settings = settings
         self.logger = node.logger
         let kube: KubeClient
         do {
@@ -27,6 +31,7 @@ struct KubernetesPart: NodePart {
         } catch {
             throw AgentFailure("kubernetes: \(error)")
         }
+        self.kube = kube
         self.pods = PodWatcher(nodeName: settings.nodeName, kube: kube, agent: agent, logger: node.logger) { token in
             do throws(CallerFailure) {
                 _ = try await callers.findSoon(token)
@@ -51,10 +56,16 @@ struct KubernetesPart: NodePart {
     }
 
     private func followNames() async {
-        if self.namesFile.isEmpty { return await self.addresses.use(NameGrants()) }
-        await NamesFile.follow(self.namesFile, logger: self.logger) { grants in
+        let use: @Sendable (NameGrants) async -> Void = { grants in
             await self.pods.use(grants)
             await self.addresses.use(grants)
+        }
+        if !self.settings.namesConfigMap.isEmpty {
+            await NamesConfigMap.follow(self.settings.namesConfigMap, kube: self.kube, logger: self.logger, report: use)
+        } else if !self.settings.namesFile.isEmpty {
+            await NamesFile.follow(self.settings.namesFile, logger: self.logger, report: use)
+        } else {
+            await self.addresses.use(NameGrants())
         }
     }
 
