@@ -228,9 +228,11 @@ public final class GenerationGate: Sendable {
             return nil
         }
         // All servers were lost after the recovery, and new ones were started with the same key.
-        if own.role == .agent, claim.generation == nil, claim.historyBegan > newest.time, !newest.replaces(peer.nodeID)
-        {
-            return nil
+        if own.role == .agent, claim.generation == nil, !newest.replaces(peer.nodeID) {
+            if claim.historyBegan > newest.time { return nil }
+            if claim.historyBegan == 0 {
+                return NodeRefusal(.unable, "server \(peer.name) shows no history yet: it needs a leader first")
+            }
         }
         return NodeRefusal(.beforeRecovery, Self.advice(for: peer.name, newest))
     }

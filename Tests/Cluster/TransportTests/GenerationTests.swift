@@ -8,7 +8,7 @@ import Units
 /// Who may tell a server that it is from before a recovery.
 @Suite(OneAtATime())
 struct GenerationTests {
-    enum Word: CaseIterable { case ofServer, signedByServer, signedByAgent, aboutAnotherServer }
+    enum Word: CaseIterable { case ofServer, signedByServer, signedByAgent, aboutAnotherServer, toEmptyServer }
 
     @Test(arguments: Word.allCases)
     func anAgentSupersedesAServerOnlyWithTheSurvivorsSignature(_ word: Word) async throws {
@@ -20,7 +20,7 @@ struct GenerationTests {
         let generation = try Generation(
             signedWith: word == .signedByAgent ? agent : survivor, address: "", time: 7, index: LogIndex(1),
             former: [Member(id: NodeID(isNamed ? 1 : 2))], invited: [])
-        let gate = GenerationGate(follows: false)
+        let gate = GenerationGate(follows: false, historyBegan: { word == .toEmptyServer ? 0 : 1 })
         let listener = try await PeerListener.start(
             address: "127.0.0.1", port: 0, security: try TransportSecurity(cluster.credentials(.server, "server-1", 1)),
             local: LocalPeer(featureLevel: 5, generations: gate), handler: Recorder(), group: group, settings: patient,
@@ -32,7 +32,8 @@ struct GenerationTests {
         let error = await #expect(throws: TransportError.self) {
             try await pool.connection(to: "127.0.0.1:\(listener.port)").call(httpRequest(), timeout: .seconds(60))
         }
-        #expect(error?.description.contains("server-1 is from before the recovery") == true)
+        let reason = word == .toEmptyServer ? "shows no history yet" : "is from before the recovery"
+        #expect(error?.description.contains("server-1 \(reason)") == true)
         #expect((gate.successor != nil) == (word == .ofServer || word == .signedByServer))
         pool.shutdown()
         await listener.shutdown()

@@ -79,7 +79,7 @@ def rebuild(site: Deployment, *, closed_to: Sequence[Node]) -> None:
     links.resume(site)
 
 
-@operation(writes=90, far_calls=SUSPENDED, logs=("ACL not found",))
+@operation(writes=90, far_calls=SUSPENDED, logs=("ACL not found", "shows no history yet"))
 def restore_into_new_servers(site: Deployment) -> None:
     """The agents reach the servers while those are empty, and know no token."""
     rebuild(site, closed_to=[])

@@ -62,8 +62,6 @@ def sequences(length: int, *, alone: bool) -> Iterator[tuple[int, list[str]]]:
         dice = random.Random(f"{SEED} {length}")
         if alone:
             names = [name for name in chosen_from() if can_hit(name, ALONE)]
-            # After an earlier rebuild, agents may warn that the empty servers are from before it.
-            names.remove(dice.choice(["restore_behind_firewall", "restore_into_new_servers"]))
             yield SEED, [f"{name}@{ALONE}" for name in dice.sample(names, length)]
         else:
             yield SEED, [aimed(name, dice) for name in dice.sample(QUICK, length)]
