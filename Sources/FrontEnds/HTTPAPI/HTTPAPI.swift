@@ -198,13 +198,29 @@ public final class HTTPAPI: Sendable {
         let queued: Instant = self.surroundings.now()
         let isQueued: Bool = window.wait(bytes: size) { [request = request.withoutBody] in
             let left: Nanoseconds = (queued + self.settings.writeTimeout).since(self.surroundings.now())
-            // The token may have been deleted meanwhile.
-            if left.rawValue > self.settings.writeTimeout.rawValue / 2, self.hasSameRights(request) {
-                return self.send(command, request, by: author, to: server, within: left, loop, reply)
+            do throws(APIError) {
+                var (request, command, author): (APIRequest, LogCommand, WriteAuthor?) = (request, command, author)
+                var isAllowed: Bool = left.rawValue > self.settings.writeTimeout.rawValue / 2
+                // A token or a policy has changed meanwhile.
+                if isAllowed, !self.hasSameRights(request) {
+                    guard let route: Route = request.route, try self.authorize(&request, to: route) else {
+                        let hasState: Bool = server.currentView != nil
+                        throw hasState
+                            ? APIError(AccessRefusal.unknownToken) : self.refusal(of: request.lane, by: .writes)
+                    }
+                    command = request.caller.confined(command)
+                    if author != nil || request.caller.needsNewestState(for: command) {
+                        author = self.author(of: request)
+                    }
+                    // The leader checks a write that has an author.
+                    isAllowed = try self.check(command, request) || author != nil
+                }
+                guard isAllowed else { throw self.refusal(of: request.lane, by: .writes) }
+                self.send(command, request, by: author, to: server, within: left, loop, reply)
+            } catch {
+                window.leave(bytes: size)
+                if let loop { loop.run { reply(.failure(error)) } } else { reply(.failure(error)) }
             }
-            window.leave(bytes: size)
-            let refusal: APIError = self.refusal(of: request.lane, by: .writes)
-            if let loop { loop.run { reply(.failure(refusal)) } } else { reply(.failure(refusal)) }
         }
         if !isQueued { throw self.refusal(of: request.lane, by: .writes) }
     }

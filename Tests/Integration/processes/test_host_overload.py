@@ -129,6 +129,71 @@ def test_costly_filters_hold_up_nobody_and_end_with_their_clients(cluster):
     assert processor_seconds(server) - before < 3 + one / 2
 
 
+@pytest.mark.parametrize("route", ["kv", "txn"])
+@pytest.mark.parametrize("change", ["other policy", "own policy grows", "own policy shrinks", "token is deleted"])
+def test_queued_writes_are_authorized_again(cluster, change, route):
+    """Vault writes over 128 connections. Only 21 of these writes fit into a caller's window."""
+    cluster.expect("Permission denied", "ACL not found")
+    server, rules = cluster.any_server(), 'key_prefix "vault/" { policy = "write" }\nnode "n" { policy = "write" }'
+    token = cluster.token(rules + f"\n# {change} {route}")
+    [policy] = server.get("/v1/acl/token/self", token=token)["Policies"]
+    own = f"PUT /v1/acl/policy/{policy['ID']}"
+    target, body, refusals = {
+        "other policy": ("PUT /v1/acl/policy", {"Name": f"unrelated-{route}"}, set()),
+        "own policy grows": (own, {"Name": policy["Name"], "Rules": rules + '\noperator = "read"'}, set()),
+        "own policy shrinks": (own, {"Name": policy["Name"], "Rules": ""}, {403, 409}),
+        "token is deleted": (f"DELETE /v1/acl/token/{token.accessor}", {}, {403}),
+    }[change]
+
+    def write(number):
+        if route == "kv":
+            return f"PUT /v1/kv/vault/{number}", token, b"x" * 100_000
+        # The leader checks the permissions for a node.
+        key = {"KV": {"Verb": "set", "Key": f"vault/{number}", "Value": "eHh4" * 25_000}}
+        node = {"Node": {"Verb": "set", "Node": {"Node": "n", "Address": "192.0.2.1"}}}
+        return "PUT /v1/txn", token, json.dumps([key, node]).encode()
+
+    requests = [write(number) for number in range(128)]
+    requests.insert(40, (target, cluster.operator, json.dumps(body).encode()))
+    with contextlib.ExitStack() as stack:
+        lines = [stack.enter_context(socket.create_connection((server.host, 8500), 60)) for _ in requests]
+        for line, (start, sender, content) in zip(lines, requests, strict=True):
+            head = f"{start} HTTP/1.1\r\nHost: localhost\r\nX-Consul-Token: {sender.secret}\r\n"
+            line.sendall(f"{head}Content-Length: {len(content)}\r\n\r\n".encode() + content[:-1])
+        time.sleep(0.5)
+        for line, (_, _, content) in zip(lines, requests, strict=True):
+            line.sendall(content[-1:])
+        statuses = []
+        for line in lines:
+            response = stack.enter_context(http.client.HTTPResponse(line))
+            response.begin()
+            # Writes that arrive after the deletion may exceed the limit on unknown tokens.
+            statuses.append(403 if b"unknown tokens" in response.read() else response.status)
+    assert statuses.pop(40) == 200 and set(statuses) <= {200, *refusals}, statuses
+    written = server.get("/v1/kv/vault/?recurse") if 200 in statuses else []
+    assert len(written) == statuses.count(200)
+    if change == "own policy shrinks":
+        index = server.get(f"/v1/acl/policy/{policy['ID']}")["ModifyIndex"]
+        assert sum(key["ModifyIndex"] > index for key in written) <= 21
+    server.delete("/v1/kv/vault/?recurse")
+
+
+def test_a_caller_without_permission_uses_no_write_rate(cluster):
+    cluster.expect("Permission denied")
+    server, reader = cluster.any_server(), cluster.token('key "a" { policy = "read" }')
+    server.config["limits"] = {"request_limits": {"mode": "enforcing", "write_rate": 0.001}}
+    server.reload()
+    try:
+        attempts = {"/v1/kv/a": b"1", "/v1/txn": [{"KV": {"Verb": "set", "Key": "a"}}], "/v1/catalog/register": b"{"}
+        for node in (server, cluster.agent()):
+            statuses = [node.ask(path, "PUT", body, token=reader).status for path, body in attempts.items()]
+            assert statuses == [403, 409, 400]
+        server.put("/v1/kv/a", b"1")
+    finally:
+        server.config["limits"] = {}
+        server.reload()
+
+
 def test_rates_follow_a_reload_and_spare_session_renewals(cluster):
     cluster.expect(REFUSING)
     server, agent = cluster.any_server(), cluster.agent()

@@ -32,7 +32,10 @@ enum TxnHandlers {
             let view = if let known { known } else { try await api.view(.default) }
             decoder.errors += self.forbidden(txn, view.registry, request)
         }
-        if !decoder.errors.isEmpty { return self.reply(api, request, self.refusal(decoder.errors), nil, nil) }
+        if !decoder.errors.isEmpty {
+            if decoder.hasWrites { api.giveBackRates(of: request) }
+            return self.reply(api, request, self.refusal(decoder.errors), nil, nil)
+        }
         let room: Quota.Reservation? = try await self.demandSmallResults(of: command, api, request)
         defer { withExtendedLifetime(room) {} }
         guard case .txn(let result)? = try await api.propose(command, request).kind else {

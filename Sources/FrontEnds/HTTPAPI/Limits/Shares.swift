@@ -42,7 +42,10 @@ extension HTTPAPI {
     }
 
     func charge(_ request: APIRequest, _ response: APIResponse, at now: Instant) {
-        if response.status == 403 { self.giveBackRates(of: request) }
+        // A transaction may have counted as a read, so its handler decides.
+        if response.status == 403 || response.status == 400 && request.route?.body != .transaction {
+            self.giveBackRates(of: request)
+        }
         var lane: Lane = request.lane
         // A client agent passes most tokens on without a look. It learns from the response that the token exists.
         if case .unverified = lane.account.credential, response.status == 200 || response.status == 404,
