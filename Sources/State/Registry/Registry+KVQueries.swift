@@ -89,10 +89,19 @@ extension Registry {
 
     private static func cut(_ key: ByteKey, after separator: ByteKey, from start: Int) -> ByteKey {
         guard !separator.isEmpty, key.count >= start + separator.count else { return key }
-        let bytes = key.bytes
-        for position in start...(bytes.count - separator.count)
-        where bytes[position..<(position + separator.count)].elementsEqual(separator.bytes) {
-            return ByteKey(Array(bytes[..<(position + separator.count)]))
+        let (bytes, wanted): ([UInt8], [UInt8]) = (key.bytes, separator.bytes)
+        // Knuth, Morris and Pratt, because both may be long. `borders[n - 2]` bytes both begin and end the first `n` bytes.
+        var borders: [Int] = []
+        func extend(_ count: Int, by byte: UInt8) -> Int {
+            var count: Int = count
+            while count > 0, wanted[count] != byte { count = count == 1 ? 0 : borders[count - 2] }
+            return wanted[count] == byte ? count + 1 : 0
+        }
+        for byte in wanted.dropFirst() { borders.append(extend(borders.last ?? 0, by: byte)) }
+        var matched: Int = 0
+        for position in start..<bytes.count {
+            matched = extend(matched, by: bytes[position])
+            if matched == wanted.count { return ByteKey(Array(bytes[...position])) }
         }
         return key
     }

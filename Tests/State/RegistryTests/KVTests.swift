@@ -245,6 +245,19 @@ struct KVIndexTests {
         #expect(registry.kvKeys(prefix: "a/").value == ["a/1", "a/b/1", "a/b/2", "a/c"])
     }
 
+    @Test func eachKeyEndsAtTheFirstPlaceOfAnySeparator() throws {
+        func word(_ number: Int) -> String { String(String(number, radix: 2).dropFirst()) }
+        for key in (2..<256).map(word) {
+            var world = World()
+            try world.put(key)
+            for separator in (2..<32).map(word) {
+                let end = (1...key.count).first { key.prefix($0).hasSuffix(separator) } ?? key.count
+                let found = world.registry.kvKeys(prefix: "", separator: ByteKey(separator)).value
+                #expect(found == [ByteKey(String(key.prefix(end)))], "\(key) with \(separator)")
+            }
+        }
+    }
+
     @Test func entriesComeInBytewiseOrder() throws {
         var world = World()
         for key in ["b", "a", "\u{E9}", "Z", "a/", "aa"] { try world.put(key) }
