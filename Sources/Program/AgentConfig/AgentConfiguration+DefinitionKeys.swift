@@ -114,7 +114,7 @@ extension ConfigurationKeys {
         .live("prefix", .text, "for type `keyprefix`"),
         .live("service", .text, "for types `service`, `checks` and `connect_leaf`"),
         .live("service_id", .text, "for type `agent_service`"),
-        .live("tag", .texts, "for type `service`: only instances with all these tags"),
+        .live("tag", .texts, "for types `service` and `checks`: only those with all these tags"),
         .live("passingonly", .flag, default: "false", "for type `service`: only healthy instances"),
         .live("state", .text, default: "`any`", "for type `checks`: only checks with this status"),
         .live("name", .text, default: "all", "for type `event`: only events with this name"),

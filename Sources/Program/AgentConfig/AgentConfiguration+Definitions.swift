@@ -21,7 +21,24 @@ extension AgentConfiguration {
         for definition in reader.checks where definition.isWhole {
             self.attempt { try $0.add(check: definition, &places, knowsAllServices: knowsAllServices) }
         }
+        self.warnOfSharedCheckIDs(places: places)
         for definition in reader.watches where definition.isWhole { self.attempt { try $0.add(watch: definition) } }
+    }
+
+    /// An id belongs to one check of a node. A service that loses its only check counts as healthy.
+    /// - Parameter places: where the checks outside of services are, by id.
+    private mutating func warnOfSharedCheckIDs(places: [ByteKey: String]) {
+        var places: [ByteKey: String] = places
+        for service in self.serviceDefinitions {
+            let place: String = self.servicePlaces[ByteKey(service.effectiveID)] ?? ""
+            let ids: [String] = (service.inlineChecks + service.sidecar.flatMap(\.checks)).map(\.id)
+            for id in ids where !id.isEmpty {
+                guard let other: String = places.updateValue(place, forKey: ByteKey(id)) else { continue }
+                self.warnings.append(
+                    "\(place): check \(id) of the service \(service.effectiveID) is also defined at \(other); "
+                        + "only one of them runs, so give each its own id")
+            }
+        }
     }
 
     /// - Parameter places: where the earlier services are, by id.
@@ -80,6 +97,10 @@ extension AgentConfiguration {
         if !watch.datacenter.isEmpty, watch.kind.isLocal {
             let why: String = "the type \(watch.kind.rawValue) works only in the agent's own datacenter"
             throw .invalid(key: "watches.datacenter", why: why, place: definition.place)
+        }
+        for name in watch.unusedParameters {
+            self.warnings.append(
+                "\(definition.place): watches.\(name) has no effect with the type \(watch.kind.rawValue)")
         }
         self.watches.append(watch)
     }

@@ -71,6 +71,29 @@ public struct WatchDefinition: Sendable, Equatable {
         }
     }
 
+    /// The parameters that are set, and that this type does not use.
+    public var unusedParameters: [String] {
+        let parameters: [(name: String, isSet: Bool, kinds: [Kind])] = [
+            ("key", !self.key.isEmpty, [.key]), ("prefix", !self.prefix.isEmpty, [.keyprefix]),
+            ("service", !self.service.isEmpty, [.service, .checks, .connectLeaf]),
+            ("service_id", !self.serviceID.isEmpty, [.agentService]), ("tag", !self.tags.isEmpty, [.service, .checks]),
+            ("passingonly", self.passingOnly, [.service]), ("state", !self.state.isEmpty, [.checks]),
+            ("name", !self.name.isEmpty, [.event]),
+            ("filter", !self.filter.isEmpty, [.services, .nodes, .service, .checks]),
+        ]
+        return parameters.filter { $0.isSet && !$0.kinds.contains(self.kind) }.map(\.name)
+    }
+
+    /// The routes of checks have no `?tag`. A filter's string can't contain a quote, not even after a backslash.
+    private var expression: String {
+        guard self.kind == .checks, !self.tags.isEmpty else { return self.filter }
+        let tests: [String] = self.tags.map { tag in
+            "ServiceTags contains \"" + tag.map { $0 == "\"" ? #"\x22"# : $0 == "\\" ? #"\\"# : "\($0)" }.joined()
+                + "\""
+        }
+        return (tests + (self.filter.isEmpty ? [] : ["(\(self.filter))"])).joined(separator: " and ")
+    }
+
     /// The name in log lines and errors: `type key, key a/b`.
     public var title: String {
         let what: (String, String) =
@@ -120,7 +143,7 @@ public struct WatchDefinition: Sendable, Equatable {
         case .agentService:
             path = "/v1/agent/service/" + PercentEncoding.of(self.serviceID)
         }
-        if !self.filter.isEmpty { query.append(("filter", self.filter)) }
+        if !self.expression.isEmpty { query.append(("filter", self.expression)) }
         if !self.datacenter.isEmpty { query.append(("dc", self.datacenter)) }
         if self.isStale { query.append(("stale", nil)) }
         let text = query.map { name, value in name + (value.map { "=" + PercentEncoding.of($0) } ?? "") }

@@ -115,6 +115,39 @@ struct HCLConfigurationTests {
         )
     }
 
+    @Test(arguments: ["check { CHECK }", "service { name = \"b\" check { CHECK } }"], ["one", "two"])
+    func twoChecksWithOneIdAreRemarkedOn(other: String, id: String) throws {
+        let files = [
+            "a.hcl": #"service { name = "a" check { id = "one" ttl = "1m" } }"#,
+            "b.hcl": other.replacing("CHECK", with: #"id = "\#(id)" name = "n" ttl = "1m""#),
+        ]
+        let warnings = try self.made(files, "-config-dir", "FOLDER").warnings
+        #expect(warnings.count == (id == "one" ? 1 : 0))
+        #expect(warnings.allSatisfy { $0.contains("check one") && $0.contains("a.hcl") && $0.contains("b.hcl") })
+    }
+
+    @Test func eachParameterOfAWatchChangesItsRequestOrIsRemarkedOn() throws {
+        let needed = [
+            "key": "key", "keyprefix": "prefix", "services": "", "nodes": "", "service": "service", "checks": "",
+            "event": "", "connect_roots": "", "connect_leaf": "service", "agent_service": "service_id",
+        ]
+        for (type, own) in needed {
+            func made(_ line: String) throws -> AgentConfiguration {
+                let text =
+                    #"watches = [{ type = "\#(type)" args = ["true"] \#(own.isEmpty ? "" : own + #" = "a""#) \#(line) }]"#
+                return try self.made(["a.hcl": text], "-config-dir", "FOLDER")
+            }
+            let plain = try made("")
+            #expect(plain.warnings.isEmpty)
+            for name in ["key", "prefix", "service", "service_id", "tag", "passingonly", "state", "name"]
+            where name != own {
+                let other = try made(name + (name == "passingonly" ? " = true" : #" = "critical""#))
+                let isRemarked = other.warnings.contains { $0.contains("watches.\(name) has no effect") }
+                #expect(isRemarked == (other.watches[0].target == plain.watches[0].target), "\(type) with \(name)")
+            }
+        }
+    }
+
     @Test func aSingleCheckComesAfterThoseOfTheList() throws {
         let text = """
             service {

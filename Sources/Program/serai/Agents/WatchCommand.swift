@@ -28,7 +28,7 @@ struct WatchCommand: AsyncParsableCommand {
     @Option(name: .customLong("service"), help: .init("For types service, checks and connect_leaf.", valueName: "name"))
     var service = ""
     @Option(name: .customLong("service-id"), help: .init("For type agent_service.", valueName: "id")) var serviceID = ""
-    @Option(name: .customLong("tag"), help: .init("For type service; repeatable.", valueName: "tag"))
+    @Option(name: .customLong("tag"), help: .init("For types service and checks; repeatable.", valueName: "tag"))
     var tags: [String] = []
     @Flag(name: .customLong("passingonly"), help: "For type service: only healthy instances.") var passingOnly = false
     @Option(name: .customLong("state"), help: .init("For type checks; any by default.", valueName: "status"))
@@ -117,6 +117,10 @@ struct WatchCommand: AsyncParsableCommand {
         definition.name = self.name
         definition.filter = self.filter
         if let complaint = definition.complaint { throw CommandFailure(complaint) }
+        for name in definition.unusedParameters {
+            Output.error(
+                "Warning: -\(name == "service_id" ? "service-id" : name) has no effect with -type \(self.type)")
+        }
         return definition
     }
 
