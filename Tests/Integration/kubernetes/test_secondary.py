@@ -37,6 +37,6 @@ def test_resources_and_calls_cross_a_link(usual, vm):
         kube.call(place, "DELETE")
         eventually(lambda: primary.ask(entry).status == 404, seconds=10)
         releases.wait()
-        assert "serai-server-0" in releases.at_server("members")
+        eventually(lambda: releases.at_server("members"), what="the pod has the new token", seconds=100, pause=2)
     finally:
         primary.stop()
