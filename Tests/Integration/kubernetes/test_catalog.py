@@ -78,6 +78,9 @@ def test_a_wrong_annotation_of_a_service_is_named_in_an_event(vm):
     eventually(lambda: kube.events("apps", app.name), lambda text: "service-port" in text, seconds=15)
 
 
-def test_a_service_with_another_name_than_its_meshed_pods_gets_an_event(vm):
-    app = App("api").start().expose(service_name="apps-other")
-    eventually(lambda: kube.events("apps", app.name), lambda text: f"service-name to {app.name}" in text, seconds=30)
+def test_a_service_with_another_name_than_its_meshed_pods_reaches_them(vm):
+    api, web = App("api").start().expose(service_name="apps-other"), App("web").start()
+    vm.allow(web.name, api.name)
+    api.pod()
+    web.pod().reaches(api.url, "api")
+    assert not kube.events("apps", api.name)
