@@ -120,10 +120,8 @@ public actor ClusterAddressWatcher {
         for await _ in self.changes.stream {
             let began: ContinuousClock.Instant = .now
             var next: SavedAddresses? = self.published ?? (self.isLate ? self.saved : nil)
-            if self.incomplete.isEmpty, let grants = self.grants {
-                let table: AddressTable = self.core.table(grants: grants)
-                next = SavedAddresses(table: table, memories: self.core.memories)
-            }
+            let grants: NameGrants? = self.grants ?? next?.grants.map { NameGrants($0) }
+            if self.incomplete.isEmpty, let grants { next = self.addresses(with: grants) }
             let isNew: Bool = next?.table != self.published?.table
             self.published = next
             if isNew { await self.publish(next?.table) }
@@ -133,11 +131,24 @@ public actor ClusterAddressWatcher {
         }
     }
 
+    private func addresses(with grants: NameGrants) -> SavedAddresses {
+        let before: [String] = self.core.beyondLimit
+        let table: AddressTable = self.core.table(grants: grants)
+        if let first: String = self.core.beyondLimit.first, self.core.beyondLimit != before {
+            self.logger.warning(
+                "too many node ports: calls to these Services at other nodes' addresses leave the mesh. Call their cluster IPs",
+                metadata: ["first": "\(first)", "count": "\(self.core.beyondLimit.count)"])
+        }
+        return SavedAddresses(table: table, memories: self.core.memories, grants: grants.patterns)
+    }
+
     private func saveChanges() async {
         do { try await Task.sleep(for: Self.patience) } catch { return }
         self.isLate = true
         self.changes.continuation.yield()
-        if self.published == nil, self.saved == nil {
+        if self.grants == nil, self.saved?.grants == nil, self.incomplete.isEmpty {
+            self.logger.warning("sidecars get no changes until this agent can read the granted names: correct them")
+        } else if self.published == nil, self.saved == nil {
             self.logger.warning(
                 "sidecars get no changes until the API server has listed Services, endpoints, nodes and pods")
         }

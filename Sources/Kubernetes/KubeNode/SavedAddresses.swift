@@ -11,6 +11,8 @@ struct SavedAddresses: Sendable, Equatable, Codable {
 
     var table: AddressTable = .init()
     var memories: [String: ClusterAddresses.Memory] = [:]
+    /// The patterns of `NameGrants`. They count while the agent can't read the operator's.
+    var grants: [String: [String]]?
 
     /// Nil if the directory has none.
     static func read(from directory: String) async throws -> SavedAddresses? {

@@ -68,8 +68,11 @@ public struct ConfigResource: KubeObject {
         } catch {
             throw Invalid(text: "spec: \(error.text)")
         }
-        guard let normal: JSONValue = try? JSONValue.parse(entry.body) else {
-            throw Invalid(text: "spec is nested too deeply")
+        let normal: JSONValue
+        do throws(JSONError) {
+            normal = try JSONValue.parse(entry.body)
+        } catch {
+            throw Invalid(text: "spec: \(error.text)")
         }
         return Entry(
             json: JSONValue(fields).encoded(), content: entry.body,

@@ -113,8 +113,11 @@ public struct ResourcePlanner: Sendable {
             }
             if let obstacle { return plan.tell(resource, .foreignEntry, obstacle) }
         }
-        guard let json: JSONValue = try? JSONValue.parse(entry.json) else {
-            return plan.tell(resource, .invalid, "spec is nested too deeply")
+        let json: JSONValue
+        do throws(JSONError) {
+            json = try JSONValue.parse(entry.json)
+        } catch {
+            return plan.tell(resource, .invalid, "spec: \(error.text)")
         }
         plan.writes.append(
             EntryChange(

@@ -134,6 +134,7 @@ import Testing
         try world.pod(1)
         let addresses = try world.service(spec: spec, [1: ""]).frontends.flatMap(\.aliases).map(\.address)
         #expect(addresses == (nodes == 2 ? ["10.9.0.1", "10.9.0.2"] : ["10.9.0.1"]))
+        #expect(world.core.beyondLimit == (nodes == 2 ? [] : ["shop/front"]))
         try world.pod(1, excluded: 8080)
         #expect(try world.service(spec: spec, [1: ""]).frontends.map(\.aliases) == [[]])
     }

@@ -20,6 +20,8 @@ public struct ClusterAddresses: Sendable {
         var isOpen: Bool = true
         /// True if the pod also takes calls from outside of the mesh at this port, as an ingress controller does.
         var isPublic: Bool = false
+        /// True if its sidecar can't refuse a call in plain text.
+        var isExplicit: Bool = false
     }
 
     /// The work of one `table`.
@@ -36,7 +38,9 @@ public struct ClusterAddresses: Sendable {
         var referenced: Set<String> = []
         var clusterIPs: Set<String> = []
         var nodeAddresses: (all: [String], own: [String]) = ([], [])
-        var nodePorts: Int = 0
+        /// Services with pods in explicit mode have a count of their own, because only the caller's sidecar protects them.
+        var nodePorts: (explicit: Int, transparent: Int) = (0, 0)
+        var beyondLimit: Set<String> = []
 
         /// Anybody can give a pod the label and the variable of a sidecar. The webhook admits no longer name.
         func admits(_ pod: InjectedPod) -> Bool {
@@ -59,6 +63,8 @@ public struct ClusterAddresses: Sendable {
     /// By the name of the frontend. A Service stays in the mesh while its pods come and go, so its callers keep their
     /// connections, and its failover works without any pod.
     public var memories: [String: Memory] = [:]
+    /// The Services of the last table whose node ports count only at this node.
+    public private(set) var beyondLimit: [String] = []
     private let node: String
     /// By uid.
     private var pods: [String: InjectedPod] = [:]
@@ -107,7 +113,7 @@ public struct ClusterAddresses: Sendable {
             }
         }
         for pod in living where pass.admits(pod) { self.addWorkload(pod, &pass) }
-        self.memories = pass.memories
+        (self.memories, self.beyondLimit) = (pass.memories, pass.beyondLimit.sorted())
         self.pods = self.pods.filter { !$0.value.hasEnded || pass.referenced.contains($0.key) }
         return pass.table
     }
@@ -134,6 +140,7 @@ public struct ClusterAddresses: Sendable {
             let pod: InjectedPod = self.pods[uid], let sidecar: InjectedPod.Sidecar = pod.sidecar
         else { return target }
         pass.referenced.insert(uid)
+        target.isExplicit = !sidecar.isTransparent
         target.isPublic = sidecar.excludedPorts.contains(port)
         guard let name: String = sidecar.name(of: port) else { return target }
         guard pass.admits(pod) else { return nil }
@@ -176,7 +183,7 @@ public struct ClusterAddresses: Sendable {
             if let name = frontend.name { pass.table.backends[name] = self.backends(among: targets, isLocal: isLocal) }
         }
         let aliases: [AddressTable.Alias] =
-            (targets.contains(where: \.isPublic) ? [] : Self.aliases(of: service, port, &pass))
+            (targets.contains(where: \.isPublic) ? [] : Self.aliases(of: service, port, targets, &pass))
             .filter { $0.address.contains(":") == address.contains(":") }
         if service.isLocal {
             add(frontend, isLocal: true)
@@ -189,17 +196,19 @@ public struct ClusterAddresses: Sendable {
     }
 
     /// The other addresses at which kube-proxy takes the calls of pods.
-    private static func aliases(of service: KubeService, _ port: KubeService.Port, _ pass: inout Pass) -> [AddressTable
-        .Alias]
-    {
+    private static func aliases(
+        of service: KubeService, _ port: KubeService.Port, _ targets: [Target], _ pass: inout Pass
+    ) -> [AddressTable.Alias] {
         var aliases: [AddressTable.Alias] = service.balancedIPs.map { .init(address: $0, port: port.port) }
         for address in service.externalIPs where !pass.clusterIPs.contains(address) && pass.owners[address] == nil {
             aliases.append(.init(address: address, port: port.port, isChosen: true))
         }
         if let number: Int = port.nodePort {
-            pass.nodePorts += pass.nodeAddresses.all.count
-            let addresses: [String] =
-                pass.nodePorts <= Self.mostNodePorts ? pass.nodeAddresses.all : pass.nodeAddresses.own
+            let (count, isExplicit): (Int, Bool) = (pass.nodeAddresses.all.count, targets.contains(where: \.isExplicit))
+            if isExplicit { pass.nodePorts.explicit += count } else { pass.nodePorts.transparent += count }
+            let fits: Bool = (isExplicit ? pass.nodePorts.explicit : pass.nodePorts.transparent) <= Self.mostNodePorts
+            if !fits { pass.beyondLimit.insert(service.meta.key) }
+            let addresses: [String] = fits ? pass.nodeAddresses.all : pass.nodeAddresses.own
             aliases += addresses.map { .init(address: $0, port: number) }
         }
         return aliases.filter { IPAddress($0.address) != nil }
