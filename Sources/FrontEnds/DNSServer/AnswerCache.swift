@@ -64,8 +64,8 @@ final class AnswerCache: Sendable {
         enum Kind: Hashable, Sendable {
             /// Names are in lower case, because the catalog ignores case. They are compared as bytes, because Swift
             /// treats different spellings of one letter as equal.
-            case addresses(service: ByteKey, tag: ByteKey?)
-            case locations(service: ByteKey, tag: ByteKey?)
+            case addresses(service: ByteKey, tag: ByteKey?, port: ByteKey?)
+            case locations(service: ByteKey, tag: ByteKey?, port: ByteKey?)
             case names(IPAddress)
             case query(name: ByteKey, isLocation: Bool)
             case mesh(MeshName, service: ByteKey, isLocation: Bool)
@@ -82,8 +82,8 @@ final class AnswerCache: Sendable {
 
         var bytes: Int {
             switch self.kind {
-            case .addresses(let service, let tag), .locations(let service, let tag):
-                2 * (service.count + (tag?.count ?? 0))
+            case .addresses(let service, let tag, let port), .locations(let service, let tag, let port):
+                2 * (service.count + (tag?.count ?? 0) + (port?.count ?? 0))
             case .names: 64
             case .query(let name, _), .mesh(_, let name, _): 2 * name.count
             }
@@ -100,7 +100,7 @@ final class AnswerCache: Sendable {
         init(_ kind: Key.Kind, in registry: Registry, isWhole: Bool) {
             var readsDocuments: Bool = false
             switch kind {
-            case .addresses(let service, _) where isWhole, .locations(let service, _) where isWhole:
+            case .addresses(let service, _, _) where isWhole, .locations(let service, _, _) where isWhole:
                 self = .service(registry.serviceIndex(service), registry.restoreIndex)
                 return
             case .addresses, .locations, .names: break

@@ -7,8 +7,8 @@ enum DNSTarget: Equatable {
     /// The domain itself, or the name of its name server.
     case apex(isNameServer: Bool)
     case node(String)
-    /// A nil `tag` means that there is no filter.
-    case service(String, tag: String?)
+    /// A nil `tag` means that there is no filter. `port` is the name of a port, in lower case.
+    case service(String, tag: String?, port: String? = nil)
     /// A prepared query by its name or id, in lower case.
     case query(String)
     case address(IPAddress)
@@ -53,6 +53,20 @@ enum DNSTarget: Equatable {
         } else {
             self = .unknown
         }
+        if self == .unknown { self = Self.ofPort(labels, lowered, here) }
+    }
+
+    /// `web.service.admin.port`, and the names above it. A port may be called like a keyword.
+    private static func ofPort(_ labels: [String], _ lowered: [String], _ datacenter: String) -> DNSTarget {
+        let mark: Int? = lowered.indices.first {
+            lowered[$0] == "port" && self.isHere(lowered[($0 + 1)...], datacenter)
+        }
+        guard let mark else { return .unknown }
+        if mark < 2 { return .emptyNonTerminal }
+        guard lowered[mark - 2] == Keyword.service.rawValue else { return .unknown }
+        let plain: DNSTarget = self.target(.service, Array(labels[..<(mark - 2)]))
+        guard case .service(let name, let tag, _) = plain else { return plain }
+        return .service(name, tag: tag, port: lowered[mark - 1])
     }
 
     /// The meaning of a name that is unknown here, at the `Place` that it names.
@@ -80,7 +94,7 @@ enum DNSTarget: Equatable {
     var topic: ViewTopic? {
         switch self {
         case .node(let name): .node(named: name)
-        case .service(let name, _): .service(named: name)
+        case .service(let name, _, _): .service(named: name)
         case .apex: .service(named: "consul")
         case .connect(let name): .meshService(named: name)
         case .query, .address, .virtual, .ingress, .emptyNonTerminal, .unknown: nil

@@ -5,13 +5,16 @@ import Registry
 import Units
 
 extension ResponderWork {
-    mutating func answerService(_ name: String, tag: String?) {
+    mutating func answerService(_ name: String, tag: String?, port: String?) {
         let isLocation = self.question.type == .srv
         let wanted = tag?.lowercased()
         let (service, tag) = (ByteKey(name.utf8.map(Self.folded)), wanted.map { ByteKey($0) })
+        let portKey: ByteKey? = port.map { ByteKey($0) }
         let prepared = self.prepared(
-            isLocation ? .locations(service: service, tag: tag) : .addresses(service: service, tag: tag)
-        ) { $0.prepare(name, tag: wanted, isLocation: isLocation) }
+            isLocation
+                ? .locations(service: service, tag: tag, port: portKey)
+                : .addresses(service: service, tag: tag, port: portKey)
+        ) { $0.prepare(name, tag: wanted, port: port, isLocation: isLocation) }
         self.answer(prepared, timeToLive: self.settings.timeToLive(ofService: name))
     }
 
@@ -129,22 +132,19 @@ extension ResponderWork {
     }
 
     /// - Parameter tag: in lower case. Nil means that there is no filter. `grpc.port` also means the port `grpc`.
-    private func prepare(_ name: String, tag: String?, isLocation: Bool) -> PreparedAnswer {
-        let port = tag.flatMap { $0.hasSuffix(Self.portSuffix) ? String($0.dropLast(Self.portSuffix.count)) : nil }
-        let instances = self.lookup(service: name).compactMap { found -> ServiceHealth? in
-            var instance = found
+    private func prepare(_ name: String, tag: String?, port: String?, isLocation: Bool) -> PreparedAnswer {
+        let portInTag: String? = tag.flatMap {
+            $0.hasSuffix(Self.portSuffix) ? String($0.dropLast(Self.portSuffix.count)) : nil
+        }
+        let instances = self.lookup(service: name).compactMap { instance -> ServiceHealth? in
             if instance.status == .critical { return nil }
             if self.settings.onlyPassing && instance.status != .passing { return nil }
-            guard let tag else { return instance }
-            if let port, let known = instance.service.ports.first(where: { $0.name.lowercased() == port }) {
-                instance.service.port = known.port
-                // A tagged address has only the default port.
-                for place in instance.service.taggedAddresses.indices {
-                    instance.service.taggedAddresses[place].port = 0
-                }
-                return instance
+            if port == nil, let found = portInTag.flatMap(instance.at(port:)) { return found }
+            if let tag, !instance.service.tags.contains(where: { $0.lowercased().utf8.elementsEqual(tag.utf8) }) {
+                return nil
             }
-            return instance.service.tags.contains { $0.lowercased().utf8.elementsEqual(tag.utf8) } ? instance : nil
+            guard let port else { return instance }
+            return instance.at(port: port)
         }
         return self.prepareNearest(
             instances, isLocation: isLocation, timeToLive: self.settings.timeToLive(ofService: name))
@@ -259,5 +259,17 @@ extension ResponderWork {
         case .warning: UInt16(clamping: max(instance.service.weightWarning, 1))
         case .critical: 0
         }
+    }
+}
+
+extension ServiceHealth {
+    /// Nil if the instance has no port of this name, which is in lower case.
+    fileprivate func at(port name: String) -> ServiceHealth? {
+        guard let known = self.service.ports.first(where: { $0.name.lowercased() == name }) else { return nil }
+        var instance: ServiceHealth = self
+        instance.service.port = known.port
+        // A tagged address has only the default port.
+        for place in instance.service.taggedAddresses.indices { instance.service.taggedAddresses[place].port = 0 }
+        return instance
     }
 }

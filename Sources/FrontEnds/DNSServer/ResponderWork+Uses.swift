@@ -22,7 +22,7 @@ extension ResponderWork {
         switch target {
         case .node(let name): return [.read(.node, name)]
         case .apex: return [.read(.service, "consul"), everyNode]
-        case .service(let name, _): return [.read(.service, name), everyNode]
+        case .service(let name, _, _): return [.read(.service, name), everyNode]
         case .connect(let name):
             let proxies = Set(self.registry.meshEndpoints(of: name).value.map(\.service.name))
             return [everyNode, .read(.service, name)] + proxies.map { .read(.service, $0) }

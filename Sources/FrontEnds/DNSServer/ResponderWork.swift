@@ -93,7 +93,7 @@ struct ResponderWork {
         switch target {
         case .apex(let isNameServer): self.answerApex(isNameServer: isNameServer)
         case .node(let name): self.answerNode(name)
-        case .service(let name, let tag): self.answerService(name, tag: tag)
+        case .service(let name, let tag, let port): self.answerService(name, tag: tag, port: port)
         case .query(let name): self.answerQuery(name)
         case .address(let address): self.answerAddress(address)
         case .connect(let name): self.answerMesh(name, .connect)

@@ -39,14 +39,29 @@ struct ServiceAnswerTests {
 
     @Test func aPortIsFoundByItsName() async throws {
         var catalog = try self.catalog()
-        let ports = [ServicePort(name: "http", port: 80, isDefault: true), ServicePort(name: "Admin", port: 90)]
-        try catalog.service("db", on: "n1", port: 80, ports: ports)
+        let ports = [
+            ServicePort(name: "http", port: 80, isDefault: true), ServicePort(name: "Admin", port: 90),
+            ServicePort(name: "query", port: 90),
+        ]
+        try catalog.service("db", on: "n1", port: 80, ports: ports, tags: ["v1"])
         try catalog.service("db", on: "n2", port: 80)
-        for name in ["admin.port.db.service.consul.", "ADMIN.port.db.service.dc1.consul."] {
+        for name in [
+            "admin.port.db.service.consul.", "ADMIN.port.db.service.dc1.consul.", "db.service.Admin.port.consul.",
+            "_db._tcp.service.admin.port.consul.", "db.service.admin.port.dc1.consul.",
+            "v1.db.service.admin.port.default.ns.dc1.dc.consul.",
+            "db.service.query.port.consul.",
+        ] {
             #expect(try await catalog.ask(name, .a).answerTexts == ["A 10.0.0.1"])
             #expect(try await catalog.ask(name, .srv).answerTexts == ["SRV 1 1 90 n1.node.dc1.consul."])
         }
         #expect(try await catalog.ask("old.port.db.service.consul.", .srv).isUnknown)
+        for name in ["db.service.old.port.consul.", "v2.db.service.admin.port.consul.", "n1.node.admin.port.consul."] {
+            #expect(try await catalog.ask(name, .srv).isUnknown, "\(name)")
+        }
+        // Resolvers ask for these first (RFC 9156).
+        for name in ["port.consul.", "admin.port.consul.", "service.admin.port.dc1.consul."] {
+            #expect(try await !catalog.ask(name, .a).isUnknown, "\(name)")
+        }
         // A tag may look like a port.
         try catalog.service("web", on: "n1", port: 80, tags: ["a.port"])
         #expect(
