@@ -119,29 +119,11 @@ public final class NameLookups: Sendable {
     // MARK: - The system's resolver
 
     private static let ask: Function = { host in
-        var hints = addrinfo()
-        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        var first: UnsafeMutablePointer<addrinfo>?
-        let code = getaddrinfo(host, nil, &hints, &first)
-        guard code == 0 else {
-            let reason = code == EAI_NONAME ? "no such host" : String(cString: gai_strerror(code)).lowercased()
-            return .failure(NameLookupError(host: host, reason: reason))
+        do throws(UnresolvedHost) {
+            return .success(try SocketAddress.all(of: host))
+        } catch {
+            return .failure(NameLookupError(host: host, reason: error.reason))
         }
-        defer { freeaddrinfo(first) }
-        var found: [SocketAddress] = []
-        var next = first
-        while let item = next {
-            if let address = item.pointee.ai_addr {
-                let bytes = UnsafeRawPointer(address)
-                switch item.pointee.ai_family {
-                case AF_INET: found.append(SocketAddress(bytes.loadUnaligned(as: sockaddr_in.self), host: host))
-                case AF_INET6: found.append(SocketAddress(bytes.loadUnaligned(as: sockaddr_in6.self), host: host))
-                default: break
-                }
-            }
-            next = item.pointee.ai_next
-        }
-        return .success(found)
     }
 }
 

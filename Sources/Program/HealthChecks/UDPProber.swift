@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 import NIOPosix
+import Sockets
 import Units
 
 /// Sends an empty datagram. Critical when the target rejects it. Passing when there is a response, and also when there
@@ -47,12 +48,22 @@ struct UDPProber: Prober {
         return ProbeResult(status: .passing, output: "UDP connect \(self.target.address.text): Success")
     }
 
+    /// A service may listen on only one address of its host name, such as one of `localhost`.
     private func ask() async throws {
-        let target = self.target.address
-        // Resolving a host name blocks the thread.
-        let socket = try await NIOThreadPool.singleton.runIfActive {
-            try SocketAddress.makeAddressResolvingHost(target.host, port: target.port)
+        let target: HostPort = self.target.address
+        let all: [SocketAddress] = try await NIOThreadPool.singleton.runIfActive {
+            try SocketAddress.all(of: target.host)
         }
+        var failure: (any Error)?
+        for var socket in all {
+            socket.port = target.port
+            do { return try await self.ask(socket) } catch { failure = failure ?? error }
+            try Task.checkCancellation()
+        }
+        throw failure ?? IOError(errnoCode: EHOSTUNREACH, reason: "read")
+    }
+
+    private func ask(_ socket: SocketAddress) async throws {
         let loop = self.group.next()
         let answered = loop.makePromise(of: Void.self)
         do {
