@@ -2,11 +2,13 @@ import Dispatch
 import FoundationEssentials
 import Glibc
 import Processes
+import Synchronization
 
-/// A command of the user. If the command reads standard input, it controls the terminal while it runs.
-public struct TerminalChild: Sendable {
+/// A command of the user. It controls the terminal from the start if that is its input, and otherwise once it uses it.
+public final class TerminalChild: Sendable {
     private let process: ChildProcess
-    private let tookTerminal: Bool
+    /// The open terminal, while the command controls it.
+    private let terminal: Mutex<Int32?> = Mutex(nil)
 
     /// Returns the words of `$SHELL -c LINE`. Consul runs commands in this way.
     public static func shell(_ words: [String]) -> [String] {
@@ -27,16 +29,22 @@ public struct TerminalChild: Sendable {
         } catch {
             throw CommandFailure("Error starting handler: \(error)")
         }
-        self.tookTerminal = takesInput && Self.giveTerminal(to: self.process)
+        if takesInput, isatty(0) == 1 { _ = self.giveTerminal() }
     }
 
-    private static func giveTerminal(to child: ChildProcess) -> Bool {
-        guard isatty(0) == 1, tcgetpgrp(0) == getpgrp() else { return false }
-        _ = Glibc.signal(SIGTTOU, SIG_IGN)
-        guard tcsetpgrp(0, child.id) == 0 else { return false }
-        // The command may have tried to read before it controlled the terminal, which stops it.
-        child.send(SIGCONT)
-        return true
+    private func giveTerminal() -> Bool {
+        self.terminal.withLock { (terminal: inout Int32?) -> Bool in
+            let file: Int32 = terminal ?? open("/dev/tty", O_RDONLY | O_CLOEXEC)
+            guard file >= 0 else { return false }
+            defer { if terminal == nil { close(file) } }
+            guard tcgetpgrp(file) == getpgrp() else { return false }
+            _ = Glibc.signal(SIGTTOU, SIG_IGN)
+            guard tcsetpgrp(file, self.id) == 0 else { return false }
+            terminal = file
+            // The command may have tried to read before it controlled the terminal, which stops it.
+            self.send(SIGCONT)
+            return true
+        }
     }
 
     public var id: pid_t { self.process.id }
@@ -44,7 +52,9 @@ public struct TerminalChild: Sendable {
     /// Sends a signal to the command and its child processes.
     public func send(_ signal: Int32) { self.process.send(signal) }
 
-    public func undoTerminalStop() -> Bool { self.process.undoTerminalStop() }
+    /// Continues the command after Ctrl-Z, or after its first use of the terminal.
+    /// - Returns: true if it still waits for the terminal, which another job has.
+    public func undoTerminalStop() -> Bool { self.process.undoTerminalStop() && !self.giveTerminal() }
 
     /// True while a process of the command's group runs. `kill` would count zombies too, but these have no `exe` (proc(5)).
     public var hasRunningProcess: Bool {
@@ -66,7 +76,10 @@ public struct TerminalChild: Sendable {
     /// Returns how the command ended. Afterwards the system may reuse the process id.
     public func collect() -> ChildProcess.Ending {
         let ending = self.process.collect()
-        if self.tookTerminal { _ = tcsetpgrp(0, getpgrp()) }
+        if let file = self.terminal.withLock({ exchange(&$0, with: nil) }) {
+            _ = tcsetpgrp(file, getpgrp())
+            close(file)
+        }
         return ending
     }
 }

@@ -147,14 +147,11 @@ def test_a_lock_is_held_until_the_children_of_its_command_have_ended(cluster, fo
 
 
 #: What is typed, and what the screen then shows. 0x1a is Ctrl-Z.
-DIALOGUES = {
-    "true": [(b"", b"ready"), (b"one\n", b"got-one"), (b"\x1a", b"^Z"), (b"two\n", b"got-two")],
-    "false": [(b"", b"add -pass-stdin")],
-}
+DIALOGUE = [(b"", b"ready"), (b"one\n", b"got-one"), (b"\x1a", b"^Z"), (b"two\n", b"got-two")]
 
 
-@pytest.mark.parametrize("passes", DIALOGUES)
-def test_the_command_of_a_lock_has_the_terminal_or_a_warning(cluster, passes):
+@pytest.mark.parametrize("passes", ["true", "false"])
+def test_the_command_of_a_lock_has_the_terminal(cluster, passes):
     agent, (keyboard, terminal) = cluster.agent(), os.openpty()
     words = [
         "setsid",
@@ -177,7 +174,7 @@ def test_the_command_of_a_lock_has_the_terminal_or_a_warning(cluster, passes):
         return text in screen
 
     try:
-        for typed, text in DIALOGUES[passes]:
+        for typed, text in DIALOGUE:
             os.write(keyboard, typed)
             eventually(lambda text=text: shows(text))
         os.write(keyboard, b"\x03")

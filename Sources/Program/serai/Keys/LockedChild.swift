@@ -28,7 +28,7 @@ final class LockedChild {
     private static func handleStop(of child: TerminalChild) {
         guard child.undoTerminalStop() else { return }
         Output.error(
-            "Warning: the command waits for the terminal, and keeps the lock. Press Ctrl-C, and add -pass-stdin")
+            "Warning: the command waits for the terminal, and keeps the lock. End it, and run it in the foreground")
     }
 
     /// Call it when the command has ended, before it is collected.
