@@ -1,6 +1,8 @@
 import Cryptography
+import Foundation
 import JSON
 import Peering
+import Protocol
 import Registry
 import TestSupport
 import Testing
@@ -76,6 +78,20 @@ struct ExportTests {
             rows += after.catalogCounts.instances
         }
         #expect(rows > 20)
+    }
+
+    @Test func namedPortsCross() throws {
+        let ports = #"[{"Name":"admin","Port":90,"Default":false},{"Name":"http","Port":80,"Default":true}]"#
+        var (catalog, command, exporter, importer) = (Catalog(), LogCommand(), Exporter(to: "east"), Importer())
+        (command.register.node.name, command.register.node.address) = ("n1", "10.0.0.1")
+        (command.register.service.id, command.register.service.name) = ("web", "web")
+        command.register.service.connectJson = .init(#"{"Ports":\#(ports)}"#.utf8)
+        catalog.apply(command)
+        catalog.export(["web"])
+        exporter.update(from: catalog.registry, isLinked: false)
+        _ = try importer.apply(exporter.set.difference(from: ""), at: 1)
+        let found = importer.registry(of: .services).health(ofService: "web").value
+        #expect(found.map(\.service.portsJSON) == [Array(ports.utf8)])
     }
 
     @Test func servicesBeyondTheLimitsAreLeftOutAndTheOthersCross() throws {

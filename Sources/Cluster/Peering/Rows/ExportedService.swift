@@ -6,7 +6,7 @@ public struct ExportedService: Sendable, Equatable {
     struct Endpoint: Sendable, Equatable {
         var address: String
         var port: UInt16
-        /// A status for instances and gateways, and the tag for tagged addresses.
+        /// A status for instances and gateways, the tag for tagged addresses, and the name for ports.
         var label: String
     }
 
@@ -25,6 +25,9 @@ public struct ExportedService: Sendable, Equatable {
         var addresses: [Endpoint]
         var weightPassing: UInt16
         var weightWarning: UInt16
+        var ports: [Endpoint]
+        /// The name of one of `ports`.
+        var defaultPort: String
     }
 
     /// In lower case. The name "" has only the mesh gateways.
@@ -99,7 +102,8 @@ extension ExportedService.Instance {
             endpoint: try ExportedService.Endpoint(fields.object("At", type: "Endpoint") ?? JSONFields([])),
             tags: try fields.strings("Tags"), meta: try fields.stringMap("Meta"),
             addresses: try fields.endpoints("Addresses"), weightPassing: UInt16(clamping: try fields.count("Passing")),
-            weightWarning: UInt16(clamping: try fields.count("Warning")))
+            weightWarning: UInt16(clamping: try fields.count("Warning")), ports: try fields.endpoints("Ports"),
+            defaultPort: try fields.string("DefaultPort"))
     }
 
     fileprivate var json: JSONValue {
@@ -110,6 +114,7 @@ extension ExportedService.Instance {
             "Name": .string(self.name), "At": self.endpoint.json, "Tags": .array(self.tags.map(JSONValue.string)),
             "Meta": .texts(self.meta), "Addresses": .array(self.addresses.map(\.json)),
             "Passing": .number(String(self.weightPassing)), "Warning": .number(String(self.weightWarning)),
+            "Ports": .array(self.ports.map(\.json)), "DefaultPort": .string(self.defaultPort),
         ])
     }
 }

@@ -1,3 +1,4 @@
+import JSON
 import MeshPolicy
 import Registry
 import Units
@@ -146,6 +147,8 @@ extension ExportedService.Instance {
             Dictionary(map.pairs.map { ($0.key, $0.value) }) { first, _ in first }
         }
         let (node, service): (Node, ServiceInstance) = (row.node, row.service)
+        let ports: [[String: JSONValue]] =
+            service.portsJSON.isEmpty ? [] : (try? JSONValue.parse(service.portsJSON))?.elements.map(\.fields) ?? []
         self.init(
             node: node.name, nodeAddress: node.address, datacenter: node.datacenter,
             nodeAddresses: texts(node.taggedAddresses), nodeMeta: texts(node.meta), id: service.id, name: service.name,
@@ -155,6 +158,11 @@ extension ExportedService.Instance {
             addresses: service.taggedAddresses.map {
                 ExportedService.Endpoint(address: $0.address, port: UInt16(clamping: $0.port), label: $0.tag)
             }, weightPassing: UInt16(clamping: service.weightPassing),
-            weightWarning: UInt16(clamping: service.weightWarning))
+            weightWarning: UInt16(clamping: service.weightWarning),
+            ports: ports.map {
+                ExportedService.Endpoint(
+                    address: "", port: UInt16(clamping: $0["Port"]?.integer ?? 0), label: $0["Name"]?.text ?? "")
+            },
+            defaultPort: ports.first { $0["Default"] == .bool(true) }?["Name"]?.text ?? "")
     }
 }

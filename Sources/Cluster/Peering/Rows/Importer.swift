@@ -59,6 +59,21 @@ extension ExportedService {
 }
 
 extension ExportedService.Instance {
+    /// A name that no registration could have is left out.
+    private var portsJSON: [UInt8] {
+        let valid: [ExportedService.Endpoint] = self.ports.filter { port in
+            (1...63).contains(port.label.utf8.count)
+                && port.label.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_".contains($0)) }
+        }
+        let rows: [JSONValue] = valid.map {
+            .sparse([
+                "Name": .string($0.label), "Port": .number(String($0.port)),
+                "Default": .bool($0.label == self.defaultPort),
+            ])
+        }
+        return rows.isEmpty ? [] : JSONValue.array(rows).encoded()
+    }
+
     fileprivate var row: ServiceHealth {
         func map(_ texts: [String: String]) -> StringMap {
             StringMap(texts.map { StringMap.Pair(key: $0.key, value: $0.value) })
@@ -70,10 +85,11 @@ extension ExportedService.Instance {
         let node = Node(
             name: self.node, address: self.nodeAddress, datacenter: self.datacenter,
             taggedAddresses: map(self.nodeAddresses), meta: map(self.nodeMeta))
-        let service = ServiceInstance(
+        var service = ServiceInstance(
             node: self.node, id: self.id, name: self.name, tags: self.tags, taggedAddresses: addresses,
             meta: map(self.meta), weightPassing: UInt32(max(self.weightPassing, 1)),
             weightWarning: UInt32(self.weightWarning))
+        service.portsJSON = self.portsJSON
         return ServiceHealth(service, on: node, at: self.endpoint)
     }
 }
