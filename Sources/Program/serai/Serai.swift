@@ -75,7 +75,9 @@ public struct Serai: AsyncParsableCommand {
         }
         if let code = tellVerbs(arguments) { return code }
         do {
-            var command = try parseAsRoot(Arguments.normalised(arguments))
+            let words: [String] = Arguments.normalised(arguments)
+            var command = try parseAsRoot(words)
+            for warning in FlagCondition.warnings(for: words) { Output.error("Warning: \(warning)") }
             if var waiting = command as? any AsyncParsableCommand {
                 try await waiting.run()
             } else {
