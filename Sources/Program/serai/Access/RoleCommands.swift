@@ -44,6 +44,8 @@ struct ACLRoleUpdate: AsyncParsableCommand {
     @Option(name: .customLong("name"), help: "Its new name.") var name: String?
     @Option(name: .customLong("description"), help: "Its new description.") var description: String?
     @OptionGroup var options: GrantOptions
+    @OptionGroup var appended: AppendedTemplateOptions
+    @OptionGroup var replaced: ReplacedTemplateOptions
     @Flag(name: .customLong("no-merge"), help: "Remove what no flag names.") var replaces = false
     @OptionGroup var shown: MetaOption
 
@@ -54,12 +56,16 @@ struct ACLRoleUpdate: AsyncParsableCommand {
         let client = try AccessClient(self.api)
         let id = try await client.id(.role, id: given)
         let path = AccessKind.role.path(of: id)
-        let grants = try await self.options.grants(client)
+        var grants: GrantLists = try await self.options.grants(
+            client, varIsUsed: (self.appended.name ?? self.replaced.name) != nil)
+        let variables: [String] = self.options.template.variables
+        let replacing: [AccessObject] = try self.replaced.policies(variables)
+        grants.add("TemplatedPolicies", try replacing + self.appended.policies(variables))
         var role = AccessObject(["ID": .string(id)])
         if !self.replaces { role = try await client.object(path, failing: "Error when retrieving current role") }
         role.set("Name", self.name)
         role.set("Description", self.description)
-        grants.apply(to: &role) { _ in !self.replaces }
+        grants.apply(to: &role) { !self.replaces && ($0 != "TemplatedPolicies" || replacing.isEmpty) }
         let answer = try await client.ask(.PUT, path, body: role, failing: "Error updating role \"\(id)\"")
         try client.show(answer) { AccessPage.role($0, meta: self.shown.meta) }
     }

@@ -81,11 +81,7 @@ struct AppendOptions: ParsableArguments {
     @Option(name: .customLong("append-service-identity"), help: "A service to add; repeatable.")
     var services: [String] = []
     @Option(name: .customLong("append-node-identity"), help: "A node to add; repeatable.") var nodes: [String] = []
-    @Option(name: .customLong("append-templated-policy"), help: "A template to add, with -var.") var template: String?
-    @Option(
-        name: .customLong("append-templated-policy-file"),
-        help: .init("A file with templates to add.", valueName: "file"))
-    var templateFile: String?
+    @OptionGroup var template: AppendedTemplateOptions
     @Flag(name: .customLong("merge-policies"), help: "Add -policy-id and -policy-name to the token's policies.")
     var mergesPolicies = false
     @Flag(name: .customLong("merge-roles"), help: "Add -role-id and -role-name to the token's roles.")
@@ -98,7 +94,7 @@ struct AppendOptions: ParsableArguments {
     /// - Parameter variables: of the template.
     func grants(_ client: AccessClient, variables: [String]) async throws -> GrantLists {
         var grants = GrantLists()
-        grants.add("TemplatedPolicies", try TemplateFile.policies(self.template, variables, file: self.templateFile))
+        grants.add("TemplatedPolicies", try self.template.policies(variables))
         grants.add("Policies", try await client.links(.policy, ids: self.policyIDs, names: self.policyNames))
         grants.add("Roles", try await client.links(.role, ids: self.roleIDs, names: self.roleNames))
         grants.add("ServiceIdentities", try self.services.map(GrantLists.serviceIdentity))
@@ -116,12 +112,26 @@ struct AppendOptions: ParsableArguments {
     }
 }
 
-/// The flags of `token update` that replace the token's templates.
+/// The flags of `update` that add templates to a token or a role.
+struct AppendedTemplateOptions: ParsableArguments {
+    @Option(name: .customLong("append-templated-policy"), help: "A template to add, with -var.") var name: String?
+    @Option(
+        name: .customLong("append-templated-policy-file"),
+        help: .init("A file with templates to add.", valueName: "file"))
+    var file: String?
+
+    func policies(_ variables: [String]) throws -> [AccessObject] {
+        try TemplateFile.policies(self.name, variables, file: self.file)
+    }
+}
+
+/// The flags of `update` that replace the templates of a token or a role.
 struct ReplacedTemplateOptions: ParsableArguments {
-    @Option(name: .customLong("replace-templated-policy"), help: "The same as -templated-policy.") var name: String?
+    @Option(name: .customLong("replace-templated-policy"), help: "A template in place of the current ones, with -var.")
+    var name: String?
     @Option(
         name: .customLong("replace-templated-policy-file"),
-        help: .init("The same as -templated-policy-file.", valueName: "file"))
+        help: .init("A file with templates in place of the current ones.", valueName: "file"))
     var file: String?
 
     func policies(_ variables: [String]) throws -> [AccessObject] {
@@ -138,6 +148,7 @@ struct ACLTokenUpdate: AsyncParsableCommand {
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @OptionGroup var token: TokenOptions
+    @Option(name: .customLong("name"), help: "Its new name.") var name: String?
     @Option(name: .customLong("description"), help: "Its new description.") var description: String?
     @OptionGroup var options: GrantOptions
     @OptionGroup var roles: RoleOptions
@@ -153,13 +164,14 @@ struct ACLTokenUpdate: AsyncParsableCommand {
             client, orElse: "Cannot update a token without specifying the -id parameter")
         let variables = self.options.template.variables
         var given = try await self.options.grants(
-            client, varIsUsed: (self.appended.template ?? self.replaced.name) != nil)
+            client, varIsUsed: (self.appended.template.name ?? self.replaced.name) != nil)
         given.add("TemplatedPolicies", try self.replaced.policies(variables))
         given.add("Roles", try await client.links(.role, ids: self.roles.ids, names: self.roles.names))
         let added = try await self.appended.grants(client, variables: variables)
         let path = AccessKind.token.path(of: id)
         var token = try await client.object(path, failing: "Error when retrieving current token")
         token.set("Description", self.description)
+        token.set("Name", self.name)
         let merged = self.appended.merged
         given.apply(to: &token) { field in
             !self.replaces && (merged.contains(field) || (given.lists[field] ?? []).isEmpty)
