@@ -9,7 +9,12 @@ public struct AgentChain: Codable, Sendable {
     public struct Reply: Codable, Sendable {
         public var Chain: AgentChain
 
-        public init(_ chain: DiscoveryChain) { self.Chain = AgentChain(chain) }
+        /// - Parameter meta: of the service's `service-defaults`.
+        public init(_ chain: DiscoveryChain, meta: [String: String] = [:]) {
+            self.Chain = AgentChain(chain)
+            if meta.isEmpty { return }
+            self.Chain.ServiceMeta = JSONMap(meta.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
+        }
     }
 
     /// Has exactly one of `Routes`, `Splits` and `Resolver`.
@@ -83,6 +88,7 @@ public struct AgentChain: Codable, Sendable {
     @WriteOnly var CustomizationHash: String?
     @WriteOnly var Default: Bool?
     public var `Protocol`: String
+    var ServiceMeta: JSONMap<String>?
     public var StartNode: String
     public var Nodes: JSONMap<Node>
     public var Targets: JSONMap<Target>

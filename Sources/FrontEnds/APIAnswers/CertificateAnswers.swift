@@ -24,15 +24,18 @@ public struct AgentRoots: Codable, Sendable {
     public var TrustDomain: String
     public var Roots: [Root]
 
-    public init(_ roots: MeshRoots) {
+    /// - Parameter isSecondary: true in a secondary datacenter, where Consul always lists the intermediate.
+    public init(_ roots: MeshRoots, isSecondary: Bool = false) {
         self.TrustDomain = roots.trustDomain
         self.Roots = roots.roots.map {
             Root(
-                ID: $0.id, Name: $0.name, SerialNumber: $0.serialNumber, SigningKeyID: $0.signingKeyID,
+                ID: $0.id, Name: $0.name,
+                // Consul.NET reads a signed number.
+                SerialNumber: $0.serialNumber & UInt64(Int64.max), SigningKeyID: $0.signingKeyID,
                 ExternalTrustDomain: String(roots.trustDomain.prefix { $0 != "." }), NotBefore: $0.notBefore.inAPI,
                 NotAfter: $0.notAfter.inAPI, RootCert: $0.certificate,
                 // With only one root, no intermediates are needed here, because every leaf comes with its chain.
-                IntermediateCerts: .orNull(roots.roots.count > 1 ? $0.intermediates.nilIfEmpty : nil),
+                IntermediateCerts: .orNull(roots.roots.count > 1 || isSecondary ? $0.intermediates.nilIfEmpty : nil),
                 Active: $0.isActive, PrivateKeyType: $0.keyType, PrivateKeyBits: $0.keyBits,
                 CreateIndex: $0.createIndex, ModifyIndex: $0.modifyIndex)
         }

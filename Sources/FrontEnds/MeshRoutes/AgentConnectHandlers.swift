@@ -31,7 +31,7 @@ struct AgentConnectHandlers {
                 try await credentials.roots(after: index, timeout: time)
             })
         if isPEM { return AuthorityHandlers.pem(roots, mark) }
-        return .json(request, mark: mark, encoding: AgentRoots(roots))
+        return .json(request, mark: mark, encoding: api.answer(for: roots))
     }
 
     func leaf(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

@@ -27,7 +27,7 @@ struct AuthorityHandlers {
         }
         return try await self.read(api, request) { roots, mark in
             if isPEM { return Self.pem(roots, mark) }
-            return .json(request, mark: mark, encoding: AgentRoots(roots))
+            return .json(request, mark: mark, encoding: api.answer(for: roots))
         }
     }
 
@@ -177,5 +177,12 @@ extension HTTPAPI {
         NodeCertificates(
             node: name, id: id, server: try self.server, callers: self.callers, domain: self.settings.domain,
             readTimeout: self.settings.readTimeout)
+    }
+}
+
+extension HTTPAPI {
+    func answer(for roots: MeshRoots) -> AgentRoots {
+        let own: String = self.cluster.identity.datacenter
+        return AgentRoots(roots, isSecondary: (self.cluster.primaryDatacenter ?? own) != own)
     }
 }

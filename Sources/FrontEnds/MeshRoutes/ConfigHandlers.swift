@@ -112,6 +112,7 @@ enum ConfigHandlers {
     /// Returns one entry, all entries of a kind, or all entries.
     static func read(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let (text, name) = self.path(of: request)
+        if Self.kindsWithoutEntries.contains(text) { return try await self.none(text, name, api, request) }
         if let name { return try await self.one(try self.kind(text, status: 500), name, api, request) }
         let kinds = text.isEmpty ? ConfigEntry.Kind.allCases : [try self.kind(text, status: 500)]
         let filter = try request.filter(ConfigEntry.filterSchema(of: text.isEmpty ? nil : kinds.first))
@@ -130,6 +131,26 @@ enum ConfigHandlers {
         }
     }
 
+    /// Consul has these kinds, and tools list each kind that they know.
+    private static let kindsWithoutEntries: Set<String> = [
+        "bound-api-gateway", "control-plane-request-limit", "sameness-group",
+    ]
+
+    private static func none(
+        _ kind: String, _ name: String?, _ api: HTTPAPI, _ request: APIRequest
+    ) async throws(APIError) -> APIResponse {
+        let query: (Registry) throws(APIError) -> Answer<[ConfigEntry]> = { $0.documents(kind).map { _ in [] } }
+        return try await api.read(request, query) { _, mark in
+            name.map { self.missing(kind, $0, mark) } ?? .json(request, mark: mark, encoding: [String]())
+        }
+    }
+
+    private static func missing(_ kind: String, _ name: String, _ mark: ReadHeaders?) -> APIResponse {
+        var response: APIResponse = .text(404, "Config entry not found for \"\(kind)\" / \"\(name)\"")
+        response.mark = mark
+        return response
+    }
+
     private static func one(
         _ kind: ConfigEntry.Kind, _ name: String, _ api: HTTPAPI, _ request: APIRequest
     ) async throws(APIError) -> APIResponse {
@@ -137,12 +158,7 @@ enum ConfigHandlers {
         return try await api.read(
             request, { registry in registry.configEntry(kind, name).map { $0.map { registry.withStatus($0) } } }
         ) { entry, mark in
-            guard let entry else {
-                var missing = APIResponse.text(
-                    404, "Config entry not found for \"\(kind.rawValue)\" / \"\(name)\"")
-                missing.mark = mark
-                return missing
-            }
+            guard let entry else { return self.missing(kind.rawValue, name, mark) }
             return .json(request, mark: mark) { $0.raw(json: self.shown(entry, api, request)) }
         }
     }

@@ -13,6 +13,11 @@ import Units
 struct DiscoveryChainHandlers {
     let mesh: any MeshAPI
 
+    private struct Found: Sendable, Equatable {
+        var chain: Result<DiscoveryChain, ChainError>
+        var meta: [String: String]
+    }
+
     func chain(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let service = request.restText
         if service.isEmpty { throw APIError(400, "Missing chain name") }
@@ -21,19 +26,21 @@ struct DiscoveryChainHandlers {
             datacenter: asked.isEmpty ? api.cluster.identity.datacenter : asked, trustDomain: "")
         try self.override(&view, request)
         let roots = try await self.roots(api, request)
-        let query: (Registry) throws(APIError) -> Answer<Shown<Result<DiscoveryChain, ChainError>>> = {
+        let query: (Registry) throws(APIError) -> Answer<Shown<Found>> = {
             registry throws(APIError) in
             let roots = try roots(registry)
             var view = view
             view.trustDomain = roots.value?.trustDomain ?? ""
             let chain = registry.discoveryChain(of: service, view)
+            let defaults: Answer<ConfigEntry?> = registry.configEntry(.serviceDefaults, service)
             return Answer(
-                value: Shown(chain.value), index: max(roots.index, chain.index), watch: roots.watch + chain.watch)
+                value: Shown(Found(chain: chain.value, meta: defaults.value?.meta ?? [:])),
+                index: max(roots.index, chain.index, defaults.index), watch: roots.watch + chain.watch + defaults.watch)
         }
         return try await api.read(request, isCatalog: true, query) { shown, mark throws(APIError) in
             let chain: DiscoveryChain
-            do throws(ChainError) { chain = try shown.value.get() } catch { throw APIError(500, error.text) }
-            return .json(request, mark: mark, encoding: AgentChain.Reply(chain))
+            do throws(ChainError) { chain = try shown.value.chain.get() } catch { throw APIError(500, error.text) }
+            return .json(request, mark: mark, encoding: AgentChain.Reply(chain, meta: shown.value.meta))
         }
     }
 

@@ -58,6 +58,10 @@ def test_a_secondary_follows_the_roots_and_outlives_its_primary(folder):
         eventually(lambda: roots(far) == [domain, first])
         oldest = leaf(far, token, "web")
         assert oldest["ServiceURI"] == f"spiffe://{domain}/ns/default/dc/dc2/svc/web" and is_trusted(oldest, first)
+        for path in ("/v1/connect/ca/roots", "/v1/agent/connect/ca/roots"):
+            # An agent learns of its primary a little later.
+            listed = eventually(lambda path=path: far.agent().get(path)["Roots"][0]["IntermediateCerts"])
+            assert listed[0].strip() in oldest["CertPEM"]
 
         far.agent().put(CONFIGURATION, {"Provider": "consul", "Config": {"PrivateKey": new_key(), "LeafCertTTL": "5h"}})
         second = eventually(lambda: roots(home), lambda found: len(found) == 3)[1]

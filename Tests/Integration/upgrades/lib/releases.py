@@ -29,10 +29,15 @@ CORRECTED = {
     "/v1/config/service-defaults": r'\S+\.PassiveHealthCheck\.Interval was "5s", is 5000000000$',
     # The key was hidden from those who may write it, too.
     "/v1/config/inline-certificate": r'\S+\.PrivateKey was "\(hidden\)", is "-----BEGIN ',
+    # A secondary datacenter did not list its intermediate.
+    "/v1/connect/ca/roots": r'\S+\.IntermediateCerts was null, is \["-----BEGIN ',
 }
 
 
 def is_corrected(path: str, difference: str) -> bool:
+    # Consul.NET can't read a number with the highest bit.
+    if serial := re.fullmatch(r"\.body\.Roots\[\d+\]\.SerialNumber was (\d+), is (\d+)", difference):
+        return int(serial[1]) - int(serial[2]) == 2**63
     return any(path.startswith(start) and re.match(what, difference) for start, what in CORRECTED.items())
 
 
