@@ -59,7 +59,9 @@ struct ExportAnswer: Encodable, Sendable {
     struct Takers: Encodable, Sendable {
         var Peers: [String]
 
-        static let schema: FilterSchema<Takers> = .init(["Peers": .strings { $0.Peers }])
+        static let schema: FilterSchema<Takers> = .init([
+            "Peers": .strings { $0.Peers }, "Partitions": .strings { _ in [] },
+        ])
     }
 
     var Service: String
@@ -77,5 +79,6 @@ struct ImportAnswer: Encodable, Sendable {
 
     static let schema: FilterSchema<ImportAnswer> = .init([
         "Service": .string { $0.Service }, "SourcePeer": .string { $0.SourcePeer },
+        "SourcePartition": .string { _ in "" },
     ])
 }

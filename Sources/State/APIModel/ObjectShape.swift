@@ -24,8 +24,6 @@ public struct ObjectShape: Sendable {
             case always
             /// With `always`: only the catalog shows the empty field, an agent does not.
             case notInAgentAPI
-            /// `?filter` does not know the field.
-            case notInFilters
             /// Configuration files can't set the field.
             case notInFiles
             /// A value of any type is accepted.

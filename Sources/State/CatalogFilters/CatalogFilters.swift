@@ -44,6 +44,14 @@ extension FilterField {
         .object({ (try? JSONValue.parse(service($0).proxyJSON)) ?? .null }, .proxy)
     }
 
+    fileprivate static func locality(_ service: @escaping @Sendable (Row) -> ServiceInstance) -> Self {
+        let schema = FilterSchema<JSONValue>([
+            "Region": .string { $0.fields["Region"]?.text ?? "" },
+            "Zone": .string { $0.fields["Zone"]?.text ?? "" },
+        ])
+        return .object({ try? JSONValue.parse(service($0).localityJSON) }, schema)
+    }
+
     fileprivate static func connect(_ service: @escaping @Sendable (Row) -> ServiceInstance) -> Self {
         .object({ service($0) }, FilterSchema<ServiceInstance>(["Native": .boolean { $0.isMeshNative }]))
     }
@@ -76,6 +84,7 @@ extension FilterSchema<ServiceInstance> {
         "EnableTagOverride": .boolean { $0.enableTagOverride },
         "Proxy": .proxy { $0 },
         "Connect": .connect { $0 },
+        "Locality": .locality { $0 },
     ])
 }
 
@@ -101,22 +110,32 @@ extension FilterSchema<CatalogInstance> {
         "ServiceEnableTagOverride": .boolean { $0.service.enableTagOverride },
         "ServiceProxy": .proxy { $0.service },
         "ServiceConnect": .connect { $0.service },
+        "ServiceLocality": .locality { $0.service },
     ])
 }
 
 extension FilterSchema<HealthCheck> {
-    public static let check = FilterSchema([
-        "Node": .string { $0.node },
-        "CheckID": .string { $0.id },
-        "Name": .string { $0.name },
-        "Status": .string { $0.status.rawValue },
-        "Notes": .string { $0.notes },
-        "Output": .string { $0.output },
-        "ServiceID": .string { $0.serviceID },
-        "ServiceName": .string { $0.serviceName },
-        "ServiceTags": .strings { $0.serviceTags },
-        "Type": .string { $0.type },
-    ])
+    /// In the catalog, no check has an exposed port.
+    public static let check: Self = .agentCheck(exposedAt: { _ in 0 })
+
+    /// - Parameter port: gets the id of a check.
+    public static func agentCheck(exposedAt port: @escaping @Sendable (String) -> Int) -> Self {
+        FilterSchema([
+            "Node": .string { $0.node },
+            "CheckID": .string { $0.id },
+            "Name": .string { $0.name },
+            "Status": .string { $0.status.rawValue },
+            "Notes": .string { $0.notes },
+            "Output": .string { $0.output },
+            "ServiceID": .string { $0.serviceID },
+            "ServiceName": .string { $0.serviceName },
+            "ServiceTags": .strings { $0.serviceTags },
+            "Type": .string { $0.type },
+            "Interval": .string { $0.interval },
+            "Timeout": .string { $0.timeout },
+            "ExposedPort": .integer { Int64(port($0.id)) },
+        ])
+    }
 }
 
 extension FilterSchema<ServiceHealth> {

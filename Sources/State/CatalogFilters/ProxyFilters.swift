@@ -13,9 +13,8 @@ extension FilterSchema<JSONValue> {
 }
 
 extension FilterField<JSONValue> {
-    /// Nil for a field that filters don't know.
+    /// Nil for settings, whose values have no fixed type.
     fileprivate static func of(_ field: ObjectShape.Field) -> Self? {
-        if field.traits.contains(.notInFilters) { return nil }
         let name = field.name
         let value: @Sendable (JSONValue) -> JSONValue = { object in
             guard case .object(let fields) = object else { return .null }
