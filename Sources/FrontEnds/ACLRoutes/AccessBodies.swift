@@ -23,7 +23,7 @@ extension AccessTokenDraft {
         self.init()
         let fields = try JSONFields(json, type: "structs.ACLToken")
         try fields.refuseEnterpriseFields(tellingWhy: true)
-        try fields.refuseOthers(than: [
+        try json.refuseSetFields(besides: [
             "AccessorID", "SecretID", "Name", "Description", "Policies", "Roles", "ServiceIdentities", "NodeIdentities",
             "TemplatedPolicies", "Local", "AuthMethod", "ExpirationTime", "ExpirationTTL", "CreateTime", "Hash",
             "CreateIndex", "ModifyIndex", "Namespace", "Partition", "AuthMethodNamespace",
@@ -60,7 +60,7 @@ extension StoredAccessPolicy {
         self.init()
         let fields = try JSONFields(json, type: "structs.ACLPolicy")
         try fields.refuseEnterpriseFields(tellingWhy: true)
-        try fields.refuseOthers(than: [
+        try json.refuseSetFields(besides: [
             "ID", "Name", "Description", "Rules", "Datacenters", "Hash", "CreateIndex", "ModifyIndex", "Namespace",
             "Partition",
         ])
@@ -84,7 +84,7 @@ struct AccessRoleDraft {
     private init(_ json: JSONValue) throws(JSONError) {
         let fields = try JSONFields(json, type: "structs.ACLRole")
         try fields.refuseEnterpriseFields(tellingWhy: true)
-        try fields.refuseOthers(than: [
+        try json.refuseSetFields(besides: [
             "ID", "Name", "Description", "Policies", "ServiceIdentities", "NodeIdentities", "TemplatedPolicies", "Hash",
             "CreateIndex", "ModifyIndex", "Namespace", "Partition",
         ])
@@ -107,19 +107,21 @@ extension AccessGrants {
     /// The identities and templates of a token or role.
     public init(_ fields: JSONFields) throws(JSONError) {
         self.init()
+        try fields["ServiceIdentities"]?.refuseSetFields(besides: ["ServiceName", "Datacenters"])
         for service in try fields.objects("ServiceIdentities", type: "structs.ACLServiceIdentity") ?? [] {
-            try service.refuseOthers(than: ["ServiceName", "Datacenters"])
             self.services.append(
                 .init(name: try service.string("ServiceName"), datacenters: try service.strings("Datacenters")))
         }
+        try fields["NodeIdentities"]?.refuseSetFields(besides: ["NodeName", "Datacenter"])
         for node in try fields.objects("NodeIdentities", type: "structs.ACLNodeIdentity") ?? [] {
-            try node.refuseOthers(than: ["NodeName", "Datacenter"])
             self.nodes.append(.init(name: try node.string("NodeName"), datacenter: try node.string("Datacenter")))
         }
+        try fields["TemplatedPolicies"]?.refuseSetFields(besides: [
+            "TemplateID", "TemplateName", "TemplateVariables", "Datacenters",
+        ])
         for policy in try fields.objects("TemplatedPolicies", type: "structs.ACLTemplatedPolicy") ?? [] {
-            try policy.refuseOthers(than: ["TemplateID", "TemplateName", "TemplateVariables", "Datacenters"])
             let variables = try policy.object("TemplateVariables", type: "structs.ACLTemplatedPolicyVariables")
-            try variables?.refuseOthers(than: ["Name"])
+            try policy["TemplateVariables"]?.refuseSetFields(besides: ["Name"])
             self.templates.append(
                 .init(
                     template: try policy.string("TemplateName"), name: try variables?.string("Name") ?? "",
@@ -131,8 +133,8 @@ extension AccessGrants {
 extension JSONFields {
     fileprivate func accessLinks(_ name: String, type: String) throws(JSONError) -> [AccessLink] {
         var links: [AccessLink] = []
+        try self[name]?.refuseSetFields(besides: ["ID", "Name"])
         for link in try self.objects(name, type: type) ?? [] {
-            try link.refuseOthers(than: ["ID", "Name"])
             links.append(AccessLink(id: try link.string("ID"), name: try link.string("Name")))
         }
         return links

@@ -29,7 +29,7 @@ enum AccessTemplateHandlers {
         if request.body.readableBytes > 0 {
             policy.name = try request.decode("Failed to decode request body: ") { json throws(JSONError) in
                 let fields = try JSONFields(json, type: "structs.ACLTemplatedPolicyVariables")
-                try fields.refuseOthers(than: ["Name"])
+                try json.refuseSetFields(besides: ["Name"])
                 return try fields.string("Name")
             }
         }

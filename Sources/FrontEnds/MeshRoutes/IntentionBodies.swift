@@ -15,7 +15,7 @@ struct IntentionBody {
     init(_ json: JSONValue, peer: String? = nil) throws(JSONError) {
         let fields = try JSONFields(json, type: "structs.Intention")
         // All fields of a response are accepted, so that clients can send it back.
-        try fields.refuseOthers(than: [
+        try json.refuseSetFields(besides: [
             "ID", "Description", "SourceNS", "SourceName", "SourcePartition", "SourcePeer", "SourceSamenessGroup",
             "DestinationNS", "DestinationName", "DestinationPartition", "SourceType", "Action", "Permissions", "JWT",
             "DefaultAddr", "DefaultPort", "Meta", "Precedence", "CreatedAt", "UpdatedAt", "Hash", "CreateIndex",

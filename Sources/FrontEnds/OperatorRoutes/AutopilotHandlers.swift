@@ -24,7 +24,7 @@ enum AutopilotHandlers {
             return index
         }
         let settings = try request.decode("Error parsing autopilot config: ") { json throws(JSONError) in
-            try self.settings(JSONFields(json, type: "api.AutopilotConfiguration"))
+            try self.settings(json)
         }
         let isWritten = try await api.write(request, needs: .write(.operator)) { documents throws(ClusterError) in
             try await documents.put(settings.document, ifModifiedAt: index)
@@ -32,8 +32,9 @@ enum AutopilotHandlers {
         return .bool(request, isWritten)
     }
 
-    private static func settings(_ fields: JSONFields) throws(JSONError) -> AutopilotSettings {
-        try fields.refuseOthers(than: [
+    private static func settings(_ json: JSONValue) throws(JSONError) -> AutopilotSettings {
+        let fields = try JSONFields(json, type: "api.AutopilotConfiguration")
+        try json.refuseSetFields(besides: [
             "CleanupDeadServers", "LastContactThreshold", "MaxTrailingLogs", "MinQuorum", "ServerStabilizationTime",
             "RedundancyZoneTag", "DisableUpgradeMigration", "UpgradeVersionTag", "CreateIndex", "ModifyIndex",
         ])

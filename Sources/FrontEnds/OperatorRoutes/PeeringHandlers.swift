@@ -126,7 +126,7 @@ enum PeeringHandlers {
     ) throws(APIError) -> Order {
         let order: Order = try request.decode("Body decoding failed: ") { json throws(JSONError) in
             let fields: JSONFields = try .init(json, type: "Peering")
-            try fields.refuseOthers(than: ["PeerName", "Partition"] + known)
+            try json.refuseSetFields(besides: ["PeerName", "Partition"] + known)
             try fields.refuseEnterpriseFields(tellingWhy: true)
             return Order(
                 name: try fields.string("PeerName"), token: try fields.string("PeeringToken"),

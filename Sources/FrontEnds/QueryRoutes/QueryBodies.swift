@@ -15,7 +15,7 @@ extension PreparedQuery {
     public init(_ json: JSONValue) throws(JSONError) {
         self.init()
         let fields = try JSONFields(json, type: "structs.PreparedQuery")
-        try fields.refuseOthers(than: [
+        try json.refuseSetFields(besides: [
             "ID", "Name", "Session", "Token", "Template", "Service", "DNS", "CreateIndex", "ModifyIndex",
         ])
         self.id = try fields.string("ID")
@@ -23,16 +23,20 @@ extension PreparedQuery {
         self.session = try fields.string("Session")
         self.token = try fields.string("Token")
         if let template = try fields.object("Template", type: "structs.QueryTemplateOptions") {
-            try template.refuseOthers(than: ["Type", "Regexp", "RemoveEmptyTags"])
+            try fields["Template"]?.refuseSetFields(besides: ["Type", "Regexp", "RemoveEmptyTags"])
             self.template.type = try template.string("Type")
             self.template.pattern = try template.string("Regexp")
             self.template.removesEmptyTags = try template.bool("RemoveEmptyTags")
         }
         if let service = try fields.object("Service", type: "structs.ServiceQuery") {
+            try fields["Service"]?.refuseSetFields(besides: [
+                "Service", "SamenessGroup", "Failover", "OnlyPassing", "IgnoreCheckIDs", "Near", "Tags", "NodeMeta",
+                "ServiceMeta", "Connect", "Peer", "Namespace", "Partition",
+            ])
             self.service = try Service(service)
         }
         if let dns = try fields.object("DNS", type: "structs.QueryDNSOptions") {
-            try dns.refuseOthers(than: ["TTL"])
+            try fields["DNS"]?.refuseSetFields(besides: ["TTL"])
             self.timeToLiveText = try dns.string("TTL")
         }
     }
@@ -66,14 +70,11 @@ extension PreparedQuery.Service {
     fileprivate init(_ fields: JSONFields) throws(JSONError) {
         self.init()
         try fields.refuseEnterpriseFields()
-        try fields.refuseOthers(than: [
-            "Service", "SamenessGroup", "Failover", "OnlyPassing", "IgnoreCheckIDs", "Near", "Tags", "NodeMeta",
-            "ServiceMeta", "Connect", "Peer", "Namespace", "Partition",
-        ])
         self.name = try fields.string("Service")
         self.samenessGroup = try fields.string("SamenessGroup")
         self.peer = try fields.string("Peer")
         if let failover = try fields.object("Failover", type: "structs.QueryFailoverOptions") {
+            try fields["Failover"]?.refuseSetFields(besides: ["NearestN", "Datacenters", "Targets"])
             self.failover = try PreparedQuery.Failover(failover)
         }
         self.onlyPassing = try fields.bool("OnlyPassing")
@@ -89,7 +90,6 @@ extension PreparedQuery.Service {
 extension PreparedQuery.Failover {
     fileprivate init(_ fields: JSONFields) throws(JSONError) {
         self.init()
-        try fields.refuseOthers(than: ["NearestN", "Datacenters", "Targets"])
         if let value = fields["NearestN"] {
             guard case .number(let text) = value, let number = Int(text) else {
                 throw fields.mismatch(value, "NearestN", "int")
@@ -98,10 +98,10 @@ extension PreparedQuery.Failover {
         }
         self.datacenters = try fields.stringsOrNil("Datacenters")
         guard let targets = try fields.objects("Targets", type: "structs.QueryFailoverTarget") else { return }
+        try fields["Targets"]?.refuseSetFields(besides: ["Peer", "Datacenter", "Namespace", "Partition"])
         var read: [Target] = []
         for target in targets {
             try target.refuseEnterpriseFields()
-            try target.refuseOthers(than: ["Peer", "Datacenter", "Namespace", "Partition"])
             var one = Target()
             one.peer = try target.string("Peer")
             one.datacenter = try target.string("Datacenter")

@@ -19,7 +19,7 @@ public enum DroppedChecks {
         try self.refuse(inRegistration: json)
         if !self.hasContent(fields["Check"]), !self.hasContent(fields["Checks"]) {
             for name in fields["Interval"] == nil ? ["TTL"] : self.targets {
-                guard case .string(let text)? = fields[name], !self.isBlank(.string(text)) else { continue }
+                guard case .string(let text)? = fields[name], !JSONValue.string(text).isUnset else { continue }
                 throw JSONError("json: unknown field \"\(name)\": put it into Check. The check would be dropped")
             }
         }
@@ -58,7 +58,7 @@ public enum DroppedChecks {
         guard case .object(let written) = value else { return value.elements.contains { self.definesCheck($0) } }
         let fields = JSONFields(written, snake: true)
         let names: [String] = self.targets + Array(self.synonyms.keys) + ["CheckID", "Name", "Definition", "Interval"]
-        return names.contains { !self.isBlank(fields[$0] ?? .null) }
+        return names.contains { !(fields[$0] ?? .null).isUnset }
     }
 
     /// For the `Service` of a registration in the catalog.
@@ -91,7 +91,7 @@ public enum DroppedChecks {
         let fields = JSONFields(written, snake: true)
         let empty: [JSONValue?] = [nil, .string(""), .array([])]
         if (self.targets + ["ScriptArgs"]).contains(where: { !empty.contains(fields[$0]) }) { return }
-        for (name, field) in self.named(written) where !self.isBlank(field.value) {
+        for (name, field) in self.named(written) where !field.value.isUnset {
             guard
                 let meant = self.synonyms[name]
                     ?? self.targets.first(where: { Spelling.distance(name, $0.lowercased()) == 1 })
@@ -109,19 +109,7 @@ public enum DroppedChecks {
 
     private static func hasContent(_ value: JSONValue?) -> Bool {
         guard let value, case .object = value.elements.first ?? value else { return false }
-        return !self.isBlank(value)
-    }
-
-    /// True for what a program sends for a structure that it has not filled in.
-    private static func isBlank(_ value: JSONValue) -> Bool {
-        switch value {
-        case .null: true
-        case .bool(let flag): !flag
-        case .number(let text): text == "0"
-        case .string(let text): text.isEmpty || text == "0s"
-        case .array(let items): items.allSatisfy { self.isBlank($0) }
-        case .object(let fields): fields.allSatisfy { self.isBlank($0.value) }
-        }
+        return !value.isUnset
     }
 
     private static func error(_ field: JSONValue.Field, meant: String) -> JSONError {

@@ -87,7 +87,7 @@ private final class RecordedPeerings: PeeringAPI {
         ("token", #"{"PeerName":"resume"}"#, "not a valid peer name"),
         ("token", #"{"PeerName":"e","Partition":"p"}"#, "Enterprise"),
         ("token", #"{"PeerName":"e","Meta":{"a b":""}}"#, "invalid characters"),
-        ("resume", #"{"PeerName":"e","Meta":{}}"#, "unknown field"),
+        ("resume", #"{"PeerName":"e","Meta":{"a":"b"}}"#, "unknown field"),
     ])
     func aBadOrderChangesNothing(_ route: String, _ body: String, _ reason: String) async {
         let reply: String = await self.post(route, body)

@@ -15,8 +15,15 @@ struct AuthMethodDraft {
     var name: String { self.method.name }
 
     var warnings: [String] {
-        let isVerbose = JSONFields(self.config)["VerboseOIDCLogging"] == .bool(true)
-        return isVerbose ? ["VerboseOIDCLogging has no effect: claims are never logged"] : []
+        let fields = JSONFields(self.config)
+        var found: [String] = []
+        if fields["VerboseOIDCLogging"] == .bool(true) {
+            found.append("VerboseOIDCLogging has no effect: claims are never logged")
+        }
+        if fields["OIDCClientUsePKCE"] == .bool(false) {
+            found.append("OIDCClientUsePKCE has no effect: logins with a browser always use PKCE")
+        }
+        return found
     }
 
     /// - Parameter name: from the path; "" if there is none.
@@ -33,7 +40,7 @@ struct AuthMethodDraft {
     fileprivate init(_ json: JSONValue) throws(JSONError) {
         let fields = try JSONFields(json, type: "structs.ACLAuthMethod")
         try fields.refuseEnterpriseFields(tellingWhy: true)
-        try fields.refuseOthers(than: [
+        try json.refuseSetFields(besides: [
             "Name", "Type", "DisplayName", "Description", "MaxTokenTTL", "TokenLocality", "TokenNameFormat", "Config",
             "MaxTokens", "TokenCount", "CreateIndex", "ModifyIndex", "Namespace", "Partition", "NamespaceRules",
         ])
@@ -93,7 +100,7 @@ extension BindingRule {
         self.init()
         let fields = try JSONFields(json, type: "structs.ACLBindingRule")
         try fields.refuseEnterpriseFields(tellingWhy: true)
-        try fields.refuseOthers(than: [
+        try json.refuseSetFields(besides: [
             "ID", "Description", "AuthMethod", "Selector", "BindType", "BindName", "BindVars", "CreateIndex",
             "ModifyIndex", "Namespace", "Partition",
         ])
@@ -104,7 +111,7 @@ extension BindingRule {
         self.type = try fields.string("BindType")
         self.name = try fields.string("BindName")
         let variables = try fields.object("BindVars", type: "structs.ACLTemplatedPolicyVariables")
-        try variables?.refuseOthers(than: ["Name"])
+        try fields["BindVars"]?.refuseSetFields(besides: ["Name"])
         self.templateName = try variables?.string("Name") ?? ""
     }
 

@@ -1,4 +1,5 @@
 import AccessPolicy
+import HTTPAPI
 import JSON
 import Units
 
@@ -47,7 +48,8 @@ extension AuthMethodSettings {
         "OIDCDiscoveryCACert", "OIDCDiscoveryURL",
     ]
     private static let ofOIDC = ofJWT.union([
-        "AllowedRedirectURIs", "OIDCACRValues", "OIDCClientID", "OIDCClientSecret", "OIDCScopes", "VerboseOIDCLogging",
+        "AllowedRedirectURIs", "OIDCACRValues", "OIDCClientID", "OIDCClientSecret", "OIDCClientUsePKCE", "OIDCScopes",
+        "VerboseOIDCLogging",
     ])
     private static let ofKubernetes: Set<String> = ["CACert", "Host", "ServiceAccountJWT"]
 
@@ -60,14 +62,14 @@ extension AuthMethodSettings {
             case .oidc: Self.ofOIDC
             case .kubernetes: Self.ofKubernetes
             }
-        let names = Set(known.map { $0.lowercased() })
-        let unknown = config.map(\.name).filter { !names.contains($0.lowercased()) }
+        let unknown: [String] = JSONValue.object(config).setFields(besides: Array(known))
         if !unknown.isEmpty {
             throw .undecodable(
                 "1 error(s) decoding:\n\n* '' has invalid keys: \(unknown.sorted().joined(separator: ", "))")
         }
         do throws(JSONError) {
-            try self.read(JSONFields(config))
+            let names: Set<String> = Set(known.map { $0.lowercased() })
+            try self.read(JSONFields(config.filter { names.contains($0.name.lowercased()) }))
         } catch {
             throw .undecodable(error.text)
         }

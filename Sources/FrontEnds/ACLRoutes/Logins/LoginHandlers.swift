@@ -37,7 +37,7 @@ struct LoginHandlers {
         private init(_ json: JSONValue, _ others: [String]) throws(JSONError) {
             self.fields = try JSONFields(json, type: "structs.ACLLoginParams")
             try self.fields.refuseEnterpriseFields(tellingWhy: true)
-            try self.fields.refuseOthers(than: others + ["AuthMethod", "Meta", "Namespace", "Partition"])
+            try json.refuseSetFields(besides: others + ["AuthMethod", "Meta", "Namespace", "Partition"])
             self.method = try self.fields.string("AuthMethod")
             let meta = try self.fields.stringMap("Meta").sorted { $0.key < $1.key }
             var writer = JSONWriter()

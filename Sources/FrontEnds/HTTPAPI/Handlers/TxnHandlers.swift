@@ -232,12 +232,18 @@ private struct TxnDecoder {
         return txn
     }
 
+    private static let kinds: [String] = ["KV", "Node", "Service", "Check", "Session"]
+    private static let kvFields: [String] = [
+        "Verb", "Key", "Value", "Flags", "Index", "Session", "Namespace", "Partition",
+    ]
+
     /// Nil for an element without an operation.
     private mutating func operation(_ element: JSONValue, _ position: Int) throws(JSONError) -> LogTxnOp? {
         let fields = try JSONFields(element, type: "api.TxnOp")
-        try fields.refuseOthers(than: ["KV", "Node", "Service", "Check", "Session"])
+        try element.refuseSetFields(besides: Self.kinds)
         var operation = LogTxnOp()
         if let kv = try fields.object("KV", type: "api.KVTxnOp") {
+            try fields["KV"]?.refuseSetFields(besides: Self.kvFields)
             operation.kind = try self.kv(kv, position).map { .kv($0) }
         } else if let node = try fields.object("Node", type: "api.NodeTxnOp") {
             operation.kind = try self.node(node, position).map { .node($0) }
@@ -247,6 +253,8 @@ private struct TxnDecoder {
             operation.kind = try self.check(check, position).map { .check($0) }
         } else if let session = try fields.object("Session", type: "api.SessionTxnOp") {
             operation.kind = try self.session(session, position).map { .session($0) }
+        } else {
+            try fields.refuseOthers(than: Self.kinds)
         }
         return operation.kind == nil ? nil : operation
     }
@@ -268,11 +276,11 @@ private struct TxnDecoder {
 
     private mutating func kv(_ fields: JSONFields, _ position: Int) throws(JSONError) -> LogTxnKV? {
         try fields.refuseEnterpriseFields(tellingWhy: true)
-        try fields.refuseOthers(
-            than: ["Verb", "Key", "Value", "Flags", "Index", "Session", "Namespace", "Partition"])
         var kv = LogTxnKV()
         let verb = try fields.string("Verb")
         kv.key = .init(try fields.string("Key").utf8)
+        // An unknown field may have been meant as the key, and `delete-tree` without one deletes everything.
+        if kv.key.isEmpty { try fields.refuseOthers(than: Self.kvFields) }
         kv.value = .init(try fields.bytes("Value"))
         kv.flags = try fields.uint64("Flags")
         kv.index = try fields.uint64("Index")
