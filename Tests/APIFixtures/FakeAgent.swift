@@ -197,7 +197,7 @@ public final class FakeAgent: LocalAgentAPI {
         if name == "nobody" { throw .unknownMember(name) }
         self.change("force-leave \(name) prune=\(prune)") { _ in }
     }
-    public func reload() async throws(LocalAgentError) -> [String] { throw .failed("no configuration files") }
+    public func reload() async throws(LocalAgentError) -> ReloadOutcome { throw .failed("no configuration files") }
 }
 
 /// Returns three chunks, and keeps the bytes that are restored.

@@ -15,7 +15,8 @@ struct AgentCheckHandlers {
     let agent: any LocalAgentAPI
 
     func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let filter = try request.filter(.check, namesOnlyMismatch: true)
+        let exposedPort: @Sendable (String) -> Int = { [agent = self.agent] in agent.exposedChecks?[$0]?.port ?? 0 }
+        let filter = try request.filter(.agentCheck(exposedAt: exposedPort), namesOnlyMismatch: true)
         let state = await self.agent.state()
         let checks = state.checks
         return .json(request, capacity: checks.count * 320) { writer in
@@ -27,15 +28,18 @@ struct AgentCheckHandlers {
                         row.serviceName.isEmpty ? .read(.node, row.node) : .read(.service, row.serviceName)
                     guard request.caller.permits(need), filter.admits(row) else { continue }
                     writer.key(text: check.id)
-                    writer.check(row, exposedPort: self.agent.exposedChecks?[check.id]?.port ?? 0)
+                    writer.check(row, exposedPort: exposedPort(check.id))
                 }
             }
         }
     }
 
     func register(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        var warnings: [String] = []
         var definition = try request.decode { json throws(JSONError) in
-            let definition: CheckDefinition = try DefinitionDecoder.check(api.usable(ofRegistration: json))
+            let ignored = IgnoredFields(in: json, .check)
+            warnings = ignored.warnings
+            let definition: CheckDefinition = try DefinitionDecoder.check(ignored.remainder)
             try DroppedChecks.refuse(inCheck: json)
             return definition
         }
@@ -43,10 +47,15 @@ struct AgentCheckHandlers {
         if !definition.hasValidStatus { throw APIError(400, "Bad check status") }
         if let problem = definition.validate() { throw APIError(400, "Invalid check: \(problem)") }
         if !request.isUnasked, definition.token.isEmpty { definition.token = request.token }
-        return try await api.change(.putCheck(definition, configured: false), at: self.agent, request) {
+        let lost: [String] = await self.agent.checksLost(to: [definition])
+        let response: APIResponse = try await api.change(
+            .putCheck(definition, configured: false), at: self.agent, request
+        ) {
             $0.needs(ofChecksOf: definition.serviceID, on: api.cluster.identity.nodeName)
                 + $0.needs(ofCheck: definition.effectiveID)
         }
+        warnings += definition.unusedFields.map(\.inRequest)
+        return api.reporting(lost + warnings, about: definition.effectiveID, in: response)
     }
 
     func deregister(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
@@ -102,6 +111,26 @@ struct AgentCheckHandlers {
         }
         return try await request.changing { [agent = self.agent] () async throws(LocalAgentError) in
             try await agent.updateCheck(id, status: status, output: output)
+        }
+    }
+}
+
+extension LocalAgentAPI {
+    /// Warnings for the checks that these would replace by accident. An id belongs to one check of a node, and a service that loses
+    /// its only check counts as healthy.
+    func checksLost(to checks: [CheckDefinition]) async -> [String] {
+        if checks.isEmpty { return [] }
+        let state: LocalState = await self.state()
+        var ids: Set<ByteKey> = []
+        func short(_ id: String) -> String { String(decoding: id.utf8.prefix(128), as: UTF8.self) }
+        return checks.compactMap { (check: CheckDefinition) -> String? in
+            let id: String = check.effectiveID
+            guard ids.insert(ByteKey(id)).inserted else {
+                return "two checks have the id \(short(id)), and only one runs: give each its own id"
+            }
+            guard let old = state.check(id), old.serviceID != check.serviceID else { return nil }
+            let owner: String = old.serviceID.isEmpty ? "the node" : "the service \(short(old.serviceID))"
+            return "\(owner) has lost its check \(short(id)) to this registration: give each check its own id"
         }
     }
 }

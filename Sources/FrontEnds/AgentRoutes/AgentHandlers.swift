@@ -77,6 +77,8 @@ struct AgentHandlers {
             writer.field("PrimaryDatacenter", api.cluster.primaryDatacenter ?? identity.datacenter)
             writer.field("NodeName", identity.nodeName)
             writer.field("NodeID", identity.nodeUUID)
+            writer.field("BindAddr", description.bindAddress)
+            writer.object("Logging") { $0.field("LogLevel", description.logLevel) }
             writer.field("AdvertiseAddrLAN", identity.advertiseAddress)
             // Clients use this field to find the address for a join. Serai has no gossip port, so this is the server port.
             let host =
@@ -189,8 +191,10 @@ struct AgentHandlers {
 
     func reload(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         do throws(LocalAgentError) {
-            let keys: [String] = try await self.agent.reload()
-            return keys.isEmpty ? .empty : APIResponse.empty.with("X-Serai-Needs-Restart", keys.joined(separator: ", "))
+            let outcome: ReloadOutcome = try await self.agent.reload()
+            let response: APIResponse = .empty.warning(of: outcome.warnings)
+            if outcome.needsRestart.isEmpty { return response }
+            return response.with("X-Serai-Needs-Restart", outcome.needsRestart.joined(separator: ", "))
         } catch {
             throw APIError(error)
         }

@@ -74,19 +74,25 @@ struct AgentServiceHandlers {
     }
 
     func register(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        var warnings: [String] = []
         var definition = try request.decode { json throws(JSONError) in
-            let definition: ServiceDefinition = try DefinitionDecoder.service(api.usable(ofRegistration: json))
+            let ignored = IgnoredFields(in: json, .service)
+            warnings = ignored.warnings
+            let definition: ServiceDefinition = try DefinitionDecoder.service(ignored.remainder)
             try DroppedChecks.refuse(inService: json)
             return definition
         }
         if let problem = definition.validate() { throw APIError(400, problem) }
         if !request.isUnasked, definition.token.isEmpty { definition.token = request.token }
         let replace = ["", "true"].contains(request.query.first("replace-existing-checks") ?? "no")
-        return try await api.change(
+        let lost: [String] = await self.agent.checksLost(to: definition.writtenChecks)
+        let response: APIResponse = try await api.change(
             .putService(definition, replacesChecks: replace, configured: false), at: self.agent, request
         ) {
             [.write(.service, definition.name)] + $0.needs(ofService: definition.effectiveID)
         }
+        warnings += definition.unusedFields.map(\.inRequest)
+        return api.reporting(lost + warnings, about: definition.effectiveID, in: response)
     }
 
     func deregister(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

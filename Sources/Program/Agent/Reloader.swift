@@ -10,7 +10,7 @@ import Synchronization
 final class Reloader: Sendable {
     private let node: NodeContext
     private let assembly: NodeAssembly
-    private let requests: SharedRequests<Result<[String], LocalAgentError>>
+    private let requests: SharedRequests<Result<ReloadOutcome, LocalAgentError>>
     private let read: @Sendable () throws -> AgentConfiguration
     private let automatic: AutomaticReloads
     private let serving: BackgroundTask = BackgroundTask()
@@ -20,7 +20,7 @@ final class Reloader: Sendable {
     private let applied: Mutex<AgentConfiguration>
 
     init(
-        _ node: NodeContext, _ assembly: NodeAssembly, requests: SharedRequests<Result<[String], LocalAgentError>>,
+        _ node: NodeContext, _ assembly: NodeAssembly, requests: SharedRequests<Result<ReloadOutcome, LocalAgentError>>,
         read: @escaping @Sendable () throws -> AgentConfiguration
     ) {
         self.node = node
@@ -62,8 +62,7 @@ final class Reloader: Sendable {
             "the new configuration has an error: the old one stays in use", metadata: ["reason": "\(reason)"])
     }
 
-    /// - Returns: the changed keys that need a restart.
-    private func apply() async throws(LocalAgentError) -> [String] {
+    private func apply() async throws(LocalAgentError) -> ReloadOutcome {
         ServiceManager.shared.beginReload()
         defer { ServiceManager.shared.endReload() }
         let (new, steps): (AgentConfiguration, [ReloadStep])
@@ -83,13 +82,14 @@ final class Reloader: Sendable {
                 services: new.serviceDefinitions, checks: new.checkDefinitions, places: new.servicePlaces)
         } catch {
             undo()
-            throw .failed(error.reason)
+            throw .failed(new.reason(for: error))
         }
         let logger: Logger = self.node.logger
         AgentAccess.warn(of: self.assembly.slots, logger)
         AgentLog.level = new.logLevel.level
         for step in steps { await step() }
         self.failure.withLock { $0 = nil }
+        let known: Set<String> = Set(self.latest.warnings)
         self.applied.withLock { $0 = new }
         for warning in new.warnings { logger.warning("\(warning)") }
         let waiting: [String] = self.node.configuration.keysThatNeedRestart(for: new)
@@ -100,6 +100,6 @@ final class Reloader: Sendable {
                 "services": "\(new.serviceDefinitions.count)", "checks": "\(new.checkDefinitions.count)",
                 "watches": "\(new.watches.count)",
             ])
-        return waiting
+        return ReloadOutcome(needsRestart: waiting, warnings: new.warnings.filter { !known.contains($0) })
     }
 }

@@ -114,6 +114,6 @@ public final class RunningAgent: Sendable {
 /// The requests that parts send to the whole node.
 struct NodeRequests: Sendable {
     let departure: Departure
-    let reloads: SharedRequests<Result<[String], LocalAgentError>> = SharedRequests()
+    let reloads: SharedRequests<Result<ReloadOutcome, LocalAgentError>> = SharedRequests()
     let metrics: SharedRequests<[Metric]> = SharedRequests()
 }

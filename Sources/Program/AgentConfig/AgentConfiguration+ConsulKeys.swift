@@ -29,6 +29,7 @@ extension ConfigurationKeys {
         .ignored("connect.enable_mesh_gateway_wan_federation", noFederation),
         .ignored("connect.enable_serverless_plugin", notYet),
         .ignored("connect.test_ca_leaf_root_change_spread", notForUsers),
+        .ignored("connect.ca_config.disable_cross_signing", notForUsers),
         .ignored("connect.ca_config.csr_max_concurrent", "a signature takes less than a millisecond"),
         .ignored("connect.ca_config.rotation_period", "it has no effect in Consul either"),
         .ignored("connect.ca_config.existing_arn", otherCA), .ignored("connect.ca_config.delete_on_exit", otherCA),

@@ -21,14 +21,23 @@ extension AgentConfiguration {
         for definition in reader.checks where definition.isWhole {
             self.attempt { try $0.add(check: definition, &places, knowsAllServices: knowsAllServices) }
         }
-        self.warnOfSharedCheckIDs(places: places)
+        self.checkPlaces = places
+        self.warnOfSharedCheckIDs()
         for definition in reader.watches where definition.isWhole { self.attempt { try $0.add(watch: definition) } }
     }
 
+    /// Why the agent has refused these definitions, with the place if it is known.
+    public func reason(for error: LocalAgentError) -> String {
+        guard case .serviceOfCheckMissing(let id) = error,
+            let check = self.checkDefinitions.first(where: { $0.serviceID == id }),
+            let place = self.checkPlaces[ByteKey(check.effectiveID)]
+        else { return error.reason }
+        return "\(place): \(error.reason)"
+    }
+
     /// An id belongs to one check of a node. A service that loses its only check counts as healthy.
-    /// - Parameter places: where the checks outside of services are, by id.
-    private mutating func warnOfSharedCheckIDs(places: [ByteKey: String]) {
-        var places: [ByteKey: String] = places
+    private mutating func warnOfSharedCheckIDs() {
+        var places: [ByteKey: String] = self.checkPlaces
         for service in self.serviceDefinitions {
             let place: String = self.servicePlaces[ByteKey(service.effectiveID)] ?? ""
             let ids: [String] = (service.inlineChecks + service.sidecar.flatMap(\.checks)).map(\.id)
@@ -59,6 +68,7 @@ extension AgentConfiguration {
             self.serviceDefinitions.removeAll { ByteKey($0.effectiveID) == id }
         }
         self.serviceDefinitions.append(service)
+        self.warnings += service.unusedFields.map { "\(definition.place): \($0.inFile)" }
     }
 
     /// The rules of a service stop at its first problem. So this tries the service without its checks, and each check alone.
@@ -82,6 +92,7 @@ extension AgentConfiguration {
             self.checkDefinitions.removeAll { ByteKey($0.effectiveID) == id }
         }
         self.checkDefinitions.append(check)
+        self.warnings += check.unusedFields.map { "\(definition.place): \($0.inFile)" }
         let service = ByteKey(check.serviceID)
         let isKnown = self.serviceDefinitions.contains { ByteKey($0.effectiveID) == service }
         if !check.serviceID.isEmpty, !isKnown, knowsAllServices {

@@ -129,8 +129,26 @@ extension AgentConfiguration {
         made.problems += made.complaints
         made.readDefinitions(reader)
         made.warnings += made.remarks + made.telemetryRemarks
+        made.warnOfIdleSettings(reader)
         made.settleProblems(reader)
         return made
+    }
+
+    /// Names the settings of features that nothing turns on. A feature that is turned off on purpose causes no warning.
+    private mutating func warnOfIdleSettings(_ reader: ConfigurationReader) {
+        var features: [(settings: String, switches: [String])] = [
+            ("tls.https.verify_incoming", ["ports.https"]), ("tls.grpc", ["ports.grpc_tls"]),
+            ("audit.sink", ["audit.enabled"]),
+            ("auto_config.authorization.static", ["auto_config.authorization.enabled"]),
+        ]
+        if !self.development { features.append(("ui_config", ["ui_config.enabled", "ui"])) }
+        for (settings, switches) in features where switches.allSatisfy({ reader.tree.value(at: $0) == nil }) {
+            guard let value = reader.tree.value(at: settings), value != .bool(false), value != .object([:]) else {
+                continue
+            }
+            let place: String = reader.origins[settings].map { "\($0): " } ?? ""
+            self.warnings.append("\(place)\(settings) has no effect without \(switches[0])")
+        }
     }
 
     /// Stores the value of each key whose row names a property.
@@ -188,6 +206,12 @@ extension AgentConfiguration {
         }
         if let folder = ConsulFolder(self.dataDirectory) { self.dataDirectory = folder.own }
         self.http.allowedHosts.insert(machine.hostName.asciiLowercased)
+        if self.development, Self.isUnspecified(self.bindAddress) {
+            self.warnings.append(
+                "bind_addr \(self.bindAddress) has no effect: -dev keeps its RPC port on loopback. Use -client for the API"
+            )
+            self.bindAddress = "127.0.0.1"
+        }
         if self.advertiseAddress.isEmpty {
             let sixes: Bool = self.bindAddress.contains(":") || machine.addresses.allSatisfy { $0.contains(":") }
             self.advertiseAddress =

@@ -82,7 +82,7 @@ extension ConfigurationKeys {
                 "connect.ca_config.root_cert_ttl", .seconds(\.meshAuthority.rootLife), default: "87600h",
                 "lifetime of the root"),
             .used(
-                "connect.ca_config.csr_max_per_second", .count(\.meshAuthority.requestsPerSecond, as: { Double($0) }),
+                "connect.ca_config.csr_max_per_second", .number(\.meshAuthority.requestsPerSecond),
                 default: "50", "certificates that one server signs in a second; 0: no limit"),
             .used(
                 "connect.ca_config.private_key", .text(\.meshMaterial.privateKey),

@@ -28,6 +28,7 @@ extension ConfigurationKeys {
             .ignored("telemetry.prometheus_retention_time", "`/v1/agent/metrics?format=prometheus` is always on"),
             .ignored("telemetry.retry_failed_connection", "a collector that is away is always tried again"),
             .ignored("telemetry.enable_host_metrics", "use a node exporter; the metrics of the disk are always on"),
+            .ignored("telemetry.certificate", "the metrics of certificates are always on"),
             .ignored("telemetry.certificate_expiry", "the metrics of certificates are always on"),
             .ignored("telemetry.disable_per_tenancy_usage_metrics", enterprise),
             .ignored("telemetry.statsite_address", statsite), .ignored("statsite_addr", statsite),

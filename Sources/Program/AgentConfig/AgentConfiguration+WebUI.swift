@@ -24,6 +24,10 @@ extension AgentConfiguration {
         }
         self.webUI = settings
         self.metricsProxy = try Self.metricsProxy(reader)
+        let headers: String = "ui_config.metrics_proxy.add_headers"
+        if let written = reader.tree.value(at: headers), written != .list([]), reader.objects(headers).isEmpty {
+            self.warnings.append("\(headers) has no effect: it must be a list of objects with name and value")
+        }
     }
 
     private static func metricsProxy(_ reader: ConfigurationReader) throws(AgentConfigurationError) -> MetricsProxy? {

@@ -155,6 +155,8 @@ public struct AgentConfiguration: Sendable {
     public var serviceDefinitions: [ServiceDefinition] = []
     /// The file and line of each of them, by id.
     public var servicePlaces: [ByteKey: String] = [:]
+    /// The same for the checks outside of services.
+    public var checkPlaces: [ByteKey: String] = [:]
     /// The `check` and `checks` definitions, with the same guarantees.
     public var checkDefinitions: [CheckDefinition] = []
     public var watches: [WatchDefinition] = []

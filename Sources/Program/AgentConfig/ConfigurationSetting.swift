@@ -236,7 +236,7 @@ extension ConfigurationSetting {
 // MARK: ports, addresses and domains
 
 extension ConfigurationSetting {
-    /// -1 and 0 turn the port off: the property is then nil.
+    /// 0 and negative numbers turn the port off: the property is then nil.
     static func port(_ property: Property<Int?>) -> Self {
         self.reading(.count, property) { input throws(AgentConfigurationError) -> Int?? in
             guard let number = try input.reader.count(input.key) else { return .none }
@@ -323,7 +323,7 @@ extension ConfigurationSetting {
 extension ConfigurationSetting.Input {
     /// Nil for a port that is turned off.
     fileprivate func port(_ number: Int) throws(AgentConfigurationError) -> Int? {
-        if number == -1 || number == 0 { return nil }
+        if number <= 0 { return nil }
         guard (1...65_535).contains(number) else {
             throw self.invalid("must be a port from 1 to 65535, or -1 to turn it off, not \(number)")
         }

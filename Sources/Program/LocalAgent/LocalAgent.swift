@@ -331,7 +331,7 @@ public actor LocalAgent: LocalAgentAPI {
 
     public func join(_ address: String) async throws(LocalAgentError) { try await self.process.join(address) }
     public func leave() async throws(LocalAgentError) { try await self.process.leave() }
-    public func reload() async throws(LocalAgentError) -> [String] { try await self.process.reload() }
+    public func reload() async throws(LocalAgentError) -> ReloadOutcome { try await self.process.reload() }
 
     public func forceLeave(_ name: String, prune: Bool) async throws(LocalAgentError) {
         try await self.process.forceLeave(name, prune: prune)

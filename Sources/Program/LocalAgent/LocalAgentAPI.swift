@@ -63,6 +63,9 @@ public struct AgentDescription: Sendable {
     /// Where proxies reach the agent: `host:port` or `unix://path`.
     public var xdsListeners: [(address: String, usesTLS: Bool)] = []
     public var connectEnabled: Bool
+    public var bindAddress: String = ""
+    /// In upper case.
+    public var logLevel: String = ""
     /// Section → name → value. `Stats` shows all of them as text, in this order.
     public var stats: [(section: String, values: [(name: String, value: String)])]
     public var nodeMeta: [String: String]
@@ -153,6 +156,17 @@ public protocol LocalAgentAPI: Sendable {
     /// Starts a graceful leave. Returns once it has begun.
     func leave() async throws(LocalAgentError)
     func forceLeave(_ name: String, prune: Bool) async throws(LocalAgentError)
-    /// - Returns: the changed keys that need a restart.
-    func reload() async throws(LocalAgentError) -> [String]
+    func reload() async throws(LocalAgentError) -> ReloadOutcome
+}
+
+/// What a successful reload has not applied.
+public struct ReloadOutcome: Sendable {
+    /// The changed keys that need a restart.
+    public var needsRestart: [String]
+    /// The warnings that the configuration before it did not have.
+    public var warnings: [String]
+
+    public init(needsRestart: [String] = [], warnings: [String] = []) {
+        (self.needsRestart, self.warnings) = (needsRestart, warnings)
+    }
 }

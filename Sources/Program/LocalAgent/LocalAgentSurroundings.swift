@@ -60,8 +60,7 @@ public protocol ProcessControlAPI: Sendable {
     func join(_ address: String) async throws(LocalAgentError)
     func leave() async throws(LocalAgentError)
     func forceLeave(_ name: String, prune: Bool) async throws(LocalAgentError)
-    /// - Returns: the changed keys that need a restart.
-    func reload() async throws(LocalAgentError) -> [String]
+    func reload() async throws(LocalAgentError) -> ReloadOutcome
 }
 
 /// A row of this machine's own state. The bytes are JSON made by this module, and a store keeps them unchanged.

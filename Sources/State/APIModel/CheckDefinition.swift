@@ -129,7 +129,7 @@ extension CheckDefinition {
         .text(
             "DockerContainerID", "docker_container_id", \.dockerContainerID, "run `args` in this container",
             inCatalog: 16),
-        .text("Shell", "shell", \.shell, "shell in the container", inCatalog: 17),
+        .text("Shell", "shell", \.shell, "has no effect: put a shell into `args`", inCatalog: 17),
         .text("HTTP", "http", \.http, "URL; status 2xx: passing, 429: warning, others: critical", inCatalog: 1),
         .text("Method", "method", \.method, default: "`GET`", "HTTP method", inCatalog: 5),
         .text("Body", "body", \.body, "body of the request", inCatalog: 6),

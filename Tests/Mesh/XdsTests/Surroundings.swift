@@ -112,7 +112,7 @@ final class MemoryAgent: LocalAgentAPI {
     func join(_ address: String) async throws(LocalAgentError) {}
     func leave() async throws(LocalAgentError) {}
     func forceLeave(_ name: String, prune: Bool) async throws(LocalAgentError) {}
-    func reload() async throws(LocalAgentError) -> [String] { [] }
+    func reload() async throws(LocalAgentError) -> ReloadOutcome { ReloadOutcome() }
 }
 
 /// One self-signed certificate for all services. It is its own root.

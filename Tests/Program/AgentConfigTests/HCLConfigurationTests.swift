@@ -68,7 +68,7 @@ struct HCLConfigurationTests {
         let first = try self.made(["a.hcl": hcl], "-config-dir", "FOLDER")
         var second = try self.made(["a.json": json], "-config-dir", "FOLDER")
         #expect(second.servicePlaces.values.map { $0.contains("a.json:") } == [true, true])
-        second.servicePlaces = first.servicePlaces
+        (second.servicePlaces, second.checkPlaces) = (first.servicePlaces, first.checkPlaces)
         #expect(values(in: first) == values(in: second))
         #expect(first.ports.http == 8192 && first.ports.dns == nil && first.dns.authorityMinimum == 7)
         let web = try #require(first.serviceDefinitions.first)
@@ -139,7 +139,7 @@ struct HCLConfigurationTests {
             }
             let plain = try made("")
             #expect(plain.warnings.isEmpty)
-            for name in ["key", "prefix", "service", "service_id", "tag", "passingonly", "state", "name"]
+            for name in ["key", "prefix", "service", "service_id", "tag", "passingonly", "state", "name", "filter"]
             where name != own {
                 let other = try made(name + (name == "passingonly" ? " = true" : #" = "critical""#))
                 let isRemarked = other.warnings.contains { $0.contains("watches.\(name) has no effect") }

@@ -224,7 +224,7 @@ struct TestProcessControl: ProcessControlAPI {
     func join(_ address: String) async throws(LocalAgentError) { throw .failed("no route to \(address)") }
     func leave() async throws(LocalAgentError) {}
     func forceLeave(_ name: String, prune: Bool) async throws(LocalAgentError) { throw .unknownMember(name) }
-    func reload() async throws(LocalAgentError) -> [String] { [] }
+    func reload() async throws(LocalAgentError) -> ReloadOutcome { ReloadOutcome() }
 }
 
 /// A wall clock that changes only with `advance`.

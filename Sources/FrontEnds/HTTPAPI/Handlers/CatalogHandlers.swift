@@ -14,9 +14,12 @@ enum CatalogHandlers {
     static func register(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let datacenter = api.cluster.identity.datacenter
         var ttl = ""
+        var warnings: [String] = []
         var register = try request.decode { json throws(JSONError) in
             ttl = try JSONFields(json, type: "structs.RegisterRequest").string("TTL")
-            return try self.decodeRegister(api.usable(ofRegistration: json), datacenter: datacenter)
+            let ignored = IgnoredFields(in: json, .catalog)
+            warnings = ignored.warnings
+            return try self.decodeRegister(ignored.remainder, datacenter: datacenter)
         }
         try self.check(register, datacenter: datacenter)
         if !ttl.isEmpty {
@@ -28,7 +31,7 @@ enum CatalogHandlers {
         }
         let result = try await self.propose(register, api, request)
         if case .sessionID(let id)? = result.kind, id != register.lease.id { try await self.renew(id, api) }
-        return .bool(request, true)
+        return api.reporting(warnings, about: register.node.name, in: .bool(request, true))
     }
 
     private static func propose(

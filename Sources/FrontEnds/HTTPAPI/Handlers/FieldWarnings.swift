@@ -1,5 +1,3 @@
-import JSON
-import LocalAgent
 import Logging
 import Synchronization
 
@@ -9,17 +7,38 @@ final class FieldWarnings: Sendable {
     private let logged: Mutex<Set<String>> = Mutex([])
 
     func isNew(_ text: String) -> Bool {
-        self.logged.withLock { $0.count < Self.countMax && $0.insert(text).inserted }
+        self.logged.withLock { logged in
+            if logged.contains(text) { return false }
+            // Old warnings must not silence new ones.
+            if logged.count == Self.countMax { logged.removeAll() }
+            return logged.insert(text).inserted
+        }
+    }
+}
+
+extension APIResponse {
+    fileprivate static let warningsMax: Int = 8
+
+    /// Adds the first of the warnings. They may contain any text, and a proxy may allow only 4 KiB of headers.
+    public func warning(of warnings: [String]) -> APIResponse {
+        var seen: Set<String> = []
+        let different: [String] = warnings.filter { seen.insert($0).inserted }
+        let response: APIResponse = different.prefix(Self.warningsMax).reduce(self) { response, text in
+            let bytes: [UInt8] = text.utf8.prefix(400).map { (0x20..<0x7F).contains($0) ? $0 : UInt8(ascii: "?") }
+            return response.warning(String(decoding: bytes, as: UTF8.self))
+        }
+        return different.count > Self.warningsMax ? response.warning("and more") : response
     }
 }
 
 extension HTTPAPI {
-    /// The part of a registration that can be used. The log names the `IgnoredFields`.
-    public func usable(ofRegistration json: JSONValue) -> JSONValue {
-        let ignored = IgnoredFields(in: json)
-        for text in ignored.warnings where self.fieldWarnings.isNew(text) {
-            self.logger.warning("a field of a registration is ignored", metadata: ["reason": "\(text)"])
+    /// Tells the sender of an accepted registration, and the log. Most programs never look at the header.
+    /// - Parameter subject: the id or name of what was registered.
+    public func reporting(_ warnings: [String], about subject: String, in response: APIResponse) -> APIResponse {
+        for text in warnings.prefix(APIResponse.warningsMax) where self.fieldWarnings.isNew(text) {
+            self.logger.warning(
+                "a registration has a doubtful field", metadata: ["id": "\(subject.prefix(128))", "reason": "\(text)"])
         }
-        return ignored.remainder
+        return response.warning(of: warnings)
     }
 }

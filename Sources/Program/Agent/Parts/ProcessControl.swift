@@ -5,6 +5,7 @@ import ClusterAPI
 import Glibc
 import HTTPAPI
 import LocalAgent
+import Logging
 import Protocol
 import Registry
 import Replica
@@ -120,13 +121,24 @@ final class ProcessControl: ProcessControlAPI, NodePart {
             stats.append(("raft", await self.raftStats(server)))
         }
         stats.append(("runtime", Self.runtime))
+        // Health checks of containers look for a score of 0.
+        stats.append(("serf_lan", [("health_score", await self.isInContact() ? "0" : "1")]))
         var description = AgentDescription(
             version: SeraiVersion.ofConsul, revision: "serai", buildDate: "2026-01-01T00:00:00Z",
             sessionTTLMinimum: self.configuration.http.sessionTTLMinimum, grpcPort: self.configuration.ports.grpc ?? -1,
             grpcTLSPort: self.configuration.ports.grpcTLS ?? -1, connectEnabled: true, stats: stats,
             nodeMeta: self.nodeMeta.withLock { $0 }.merging(["consul-network-segment": ""]) { $1 })
         description.xdsListeners = self.xdsListeners
+        description.bindAddress = self.configuration.bindAddress
+        description.logLevel = AgentConfiguration.LogLevel.allCases.first { $0.level == AgentLog.level }?.rawValue ?? ""
         return description
+    }
+
+    private func isInContact() async -> Bool {
+        switch self.role {
+        case .agent(let link): !link.serverInUse.isEmpty
+        case .server(let server): await !server.leaderAddress().isEmpty
+        }
     }
 
     /// The listeners without TLS come first, and among them those on loopback.
@@ -204,7 +216,7 @@ final class ProcessControl: ProcessControlAPI, NodePart {
 
     func leave() async throws(LocalAgentError) { try await self.requests.departure.ask() }
 
-    func reload() async throws(LocalAgentError) -> [String] {
+    func reload() async throws(LocalAgentError) -> ReloadOutcome {
         try (await self.requests.reloads.ask() ?? .failure(.failed("the agent is stopping"))).get()
     }
 

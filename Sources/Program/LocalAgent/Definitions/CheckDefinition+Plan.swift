@@ -12,7 +12,7 @@ extension CheckDefinition {
 
     /// The plan for the check runner. Nil for checks that are not polled: TTL checks, alias checks and maintenance.
     /// - Throws: `invalid` with the text for the user, if the target is malformed or the check has several types.
-    func polledPlan(_ settings: LocalAgentSettings) throws(LocalAgentError) -> CheckPlan? {
+    public func polledPlan(_ settings: LocalAgentSettings) throws(LocalAgentError) -> CheckPlan? {
         let types = self.types
         if types.count > 1 {
             throw .invalid(

@@ -3,25 +3,23 @@ import HealthChecks
 import JSON
 import Units
 
-/// Finds the fields of a registration over the API that are about checks, but have no effect. A released version accepted any
+/// Finds the fields of a registration over the API that have no effect. A released version accepted any
 /// `ExpectedStatus` and `ExpectedBody`, so an unusable one is left out instead of refused.
 public struct IgnoredFields {
     /// The registration without unusable expectations.
     public private(set) var remainder: JSONValue = .null
     public private(set) var warnings: [String] = []
 
-    public init(in json: JSONValue) {
+    public init(in json: JSONValue, _ part: RegistrationPart) {
         let remainder: JSONValue = self.clean(json, isOnlyStored: false)
         self.remainder = remainder
+        part.findUnread(in: remainder, &self.warnings)
     }
 
     /// - Parameter isOnlyStored: true for a `Definition` in the catalog, which no agent runs.
     private mutating func clean(_ json: JSONValue, isOnlyStored: Bool) -> JSONValue {
         if case .array(let items) = json { return .array(items.map { self.clean($0, isOnlyStored: isOnlyStored) }) }
         guard case .object(let written) = json else { return json }
-        for field in DroppedChecks.strayFields(in: written) {
-            self.warnings.append("\(field.name) has no effect: checks belong into Check or Checks")
-        }
         let isHTTP: Bool = (JSONFields(written, snake: true)["HTTP"] ?? .string("")) != .string("")
         var kept: [JSONValue.Field] = []
         for var field in written {

@@ -102,9 +102,10 @@ struct ServicesRegister: AsyncParsableCommand {
         let client = try self.api.client()
         for definition in definitions {
             let name = definition.text(ofField: "name") ?? ""
-            _ = try await client.demand(
+            try await client.demand(
                 .PUT, "/v1/agent/service/register", body: Array(definition.json.utf8),
-                failing: "Error registering service \"\(name)\"")
+                failing: "Error registering service \"\(name)\""
+            ).showWarning()
             self.api.showStep("Registered service: \(name)")
         }
         self.api.showAllDone()

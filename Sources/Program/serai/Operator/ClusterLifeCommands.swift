@@ -77,6 +77,7 @@ struct ReloadCommand: AsyncParsableCommand {
     func run() async throws {
         try await self.api.demandOwnDatacenter()
         let reply: AgentReply = try await self.api.client().demand(.PUT, "/v1/agent/reload", failing: "Error reloading")
+        reply.showWarning()
         let keys: [String] = reply.headers["x-serai-needs-restart"]?.split(separator: ", ").map(String.init) ?? []
         if self.api.format == .json { return Output.line(try JSONText.of(["NeedsRestart": keys])) }
         Output.line("Configuration reload triggered")

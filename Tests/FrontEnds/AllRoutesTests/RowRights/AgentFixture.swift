@@ -93,7 +93,7 @@ struct AgentFixture {
         func join(_ address: String) async throws(LocalAgentError) {}
         func leave() async throws(LocalAgentError) {}
         func forceLeave(_ name: String, prune: Bool) async throws(LocalAgentError) {}
-        func reload() async throws(LocalAgentError) -> [String] { [] }
+        func reload() async throws(LocalAgentError) -> ReloadOutcome { ReloadOutcome() }
     }
 
     init(isServer: Bool = false) async throws {
