@@ -142,6 +142,7 @@ test-arm64: needs-test build
 verify: test-all needs-chaos
 	@.ci/need protobuf-compiler
 	Tests/Integration/envoy-schemas/run
+	Tests/Integration/go-client/run
 	Tests/Integration/fuzzers/run --seconds 10
 	Benchmarks/growth
 	LIFECYCLE_OPERATIONS=all TEST_SECONDS=2400 $(PROCESSES) lifecycle
