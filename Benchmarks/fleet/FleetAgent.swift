@@ -175,5 +175,5 @@ private struct Parts: CatalogReader, LocalStateStore, ProcessControlAPI {
     func join(_ address: String) {}
     func leave() {}
     func forceLeave(_ name: String, prune: Bool) {}
-    func reload() -> [String] { [] }
+    func reload() -> ReloadOutcome { ReloadOutcome() }
 }
