@@ -276,6 +276,8 @@ extension AgentLink: NodeAPI, RequestForwarder {
 
     public func hasSpareRoom(for topic: ViewTopic) -> Bool { self.views.hasSpareRoom(for: topic) }
 
+    public func hasRoomToWatch(_ topic: ViewTopic) -> Bool { self.views.hasRoomToWatch(topic) }
+
     public func readyView(of topic: ViewTopic) -> TopicView? { self.views.readyView(of: topic) }
 
     public func waitForChange(

@@ -106,6 +106,8 @@ public final class AgentViews: FollowedViews {
 
     public func hasSpareRoom(for topic: ViewTopic) -> Bool { self.state.withLock { $0.known.hasSpareRoom(for: topic) } }
 
+    func hasRoomToWatch(_ topic: ViewTopic) -> Bool { self.state.withLock { $0.known.hasRoomToWatch(topic) } }
+
     /// Nil unless the first look of `view(of:timeout:)` would find the state.
     public func readyView(of topic: ViewTopic) -> TopicView? {
         guard case (.found(let found), _?) = self.change({ $0.look(at: topic, canWait: true, at: $1) }) else {
@@ -124,6 +126,8 @@ public final class AgentViews: FollowedViews {
     }
 
     private func wait(for topic: ViewTopic, after changes: LogIndex, timeout: Nanoseconds) async throws(ClusterError) {
+        self.state.withLock { $0.known.beginWait(for: topic) }
+        defer { self.state.withLock { $0.known.endWait(for: topic) } }
         let watch: WatchKey = WatchKey(table: .kv, key: Self.key(of: topic))
         guard await self.hub.wait(for: [watch], after: changes, timeout: timeout) else {
             throw .overloaded(leaderOnly: false)

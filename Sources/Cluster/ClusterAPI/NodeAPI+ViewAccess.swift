@@ -5,6 +5,7 @@ import Units
 extension NodeAPI {
     /// A node with the whole state needs no room for a view.
     public func hasSpareRoom(for topic: ViewTopic) -> Bool { true }
+    public func hasRoomToWatch(_ topic: ViewTopic) -> Bool { true }
 
     /// False if a server must answer instead. A name that the caller may not read must not push out the views of others.
     public func offersView(of topic: ViewTopic, to caller: Caller) -> Bool {

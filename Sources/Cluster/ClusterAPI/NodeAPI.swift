@@ -59,6 +59,9 @@ public protocol NodeAPI: Sendable {
     /// True if a view of the topic would push out no other one.
     func hasSpareRoom(for topic: ViewTopic) -> Bool
 
+    /// False if a client's blocking query must wait at a server, because too many wait on views.
+    func hasRoomToWatch(_ topic: ViewTopic) -> Bool
+
     /// The fast path of `view(of:timeout:)`. Nil if that would wait or throw, and if this process has no fast path.
     func readyView(of topic: ViewTopic) -> TopicView?
 

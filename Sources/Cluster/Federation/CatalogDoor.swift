@@ -33,7 +33,7 @@ struct CatalogDoor: Sendable {
     let links: DatacenterLinks
     let resolve: LinkDoor.Resolver
     /// In bytes. One link gets half, which is enough for all views of seven servers.
-    let held = Quota(limit: 512 << 20)
+    let held = Quota(limit: 768 << 20)
 
     func answer(_ request: PeerHTTPRequest, from datacenter: String) async -> PeerResponse {
         guard request.headers.count == 1, let token = request.headers.first?.value, request.body.count <= 2 << 20 else {

@@ -33,7 +33,7 @@ public struct SavedViews: Sendable {
 
     /// The maximum size of all rows. Views that don't fit are left out.
     private static let rowBytesMax: Int = 16 << 20
-    /// The rows are in Base64, and each of 4,096 views may have a key of 4 KiB.
+    /// Rows and keys are in Base64. In a file of 0.5.0, each of 4,096 views may have a key of 4 KiB beside them.
     public static let fileBytesMax: Int = 64 << 20
 
     public let position: HistoryPosition
@@ -84,7 +84,7 @@ public struct SavedViews: Sendable {
                 omitted.append(view.topic)
                 continue
             }
-            room -= rows.count
+            room -= rows.count + view.topic.key.count
             file.views.append(
                 File.View(
                     kind: view.topic.kind, key: Data(view.topic.key), rows: Data(rows), index: view.index,

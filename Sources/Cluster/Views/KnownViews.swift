@@ -68,7 +68,7 @@ public struct KnownViews: Sendable {
     var saveDue: Instant?
     var savedAt: Instant = .start
     var directives: [Directive] = []
-    private var hasServer: Bool = false
+    private(set) var hasServer: Bool = false
     private var isAway: Bool = false
     /// True if the server in use has an older version, and less than `position`. It may lag or have another history. Views
     /// then keep their rows until it has caught up, but those without confirmed rows take what it has.
@@ -76,8 +76,16 @@ public struct KnownViews: Sendable {
     private var renewal: LeaseRenewal?
     private var lastNumber: UInt64 = 0
     /// The number of the last comparison, which several views share as their question.
-    private var comparison: UInt64?
-    private var sweptAt: Instant = .start
+    private(set) var comparison: UInt64?
+    var sweptAt: Instant = .start
+    /// How many readers wait for each topic.
+    var waiters: [ViewTopic: Int] = [:]
+    /// True if the views with waiters fill most of `bytesMax`.
+    var isCrowded: Bool = false
+    /// The topics of other places that were empty when they arrived, the oldest first.
+    var emptyFarTopics: [ViewTopic] = []
+    /// A full server looks for views that it can spare from this time on.
+    var nextSearch: Instant = .start
 
     public init(_ settings: ViewSettings) { self.settings = settings }
 
@@ -111,7 +119,7 @@ public struct KnownViews: Sendable {
             guard ViewTopic(kind: topic.kind, key: topic.key) != nil else {
                 return .failed(.refused(.invalid, "the name is too long for a view"))
             }
-            if self.settings.isShared, self.isFull { return .failed(.tooManyViews) }
+            if !self.admit(topic, at: now) { return .failed(.tooManyViews) }
             self.views[topic] = View(number: self.nextNumber(), asked: topic, lastUse: now)
             self.ask(about: topic, at: now)
             self.makeRoom()
@@ -216,6 +224,7 @@ public struct KnownViews: Sendable {
         // A renewal may have overtaken the answer. An older server does not say when it has answered.
         if case .state(let answer, _) = reply.content, answer.heldNs > 0 { view.isFollowed = false }
         self.endQuestion(of: &view)
+        let isFirst: Bool = view.shown == nil
         var pause: Nanoseconds = .zero
         switch reply.content {
         case .state(let answer, let rows):
@@ -246,11 +255,14 @@ public struct KnownViews: Sendable {
             if case .overloaded = error { pause = .seconds(1) }
         }
         self.views[topic] = view
-        if now.since(view.lastUse) > self.settings.idleTime, view.isFollowed || view.shown == nil {
+        if now.since(view.lastUse) > self.settings.idleTime, !self.isWatched(topic),
+            view.isFollowed || view.shown == nil
+        {
             self.wantSave(within: Self.catalogSaveTime, at: now)
             return self.remove(topic)
         }
         self.ask(about: topic, after: pause, at: now)
+        if isFirst, topic.datacenter != nil, self.namesNothing(topic) { self.noteEmpty(far: topic) }
         if case .state(_, .some) = reply.content { self.makeRoom() }
     }
 
@@ -359,98 +371,11 @@ public struct KnownViews: Sendable {
         (view.question, view.isFollowed) = (nil, false)
     }
 
-    // MARK: - Limits
-
     /// The topics, in the order of their first use.
     var topics: [ViewTopic] { self.views.map { ($0.key, $0.value.number) }.sorted { $0.1 < $1.1 }.map(\.0) }
 
     mutating func nextNumber() -> UInt64 {
         self.lastNumber += 1
         return self.lastNumber
-    }
-
-    /// The last quarter is for views that grow. It is more than `makeRoom` frees.
-    private var isFull: Bool {
-        self.views.count >= self.settings.viewsMax || self.size.bytes >= self.settings.bytesMax.rawValue / 4 * 3
-    }
-
-    /// True if the topic has a view, or if one more is far from pushing out another. The size of a view is unknown until its rows
-    /// arrive, so only a few may be under way.
-    public func hasSpareRoom(for topic: ViewTopic) -> Bool {
-        if self.views.index(forKey: topic) != nil { return true }
-        return self.views.count < self.settings.viewsMax / 16 && self.size.bytes < self.settings.bytesMax.rawValue / 16
-            && self.views.values.count(where: { $0.shown == nil && $0.refusal == nil }) < 4
-    }
-
-    /// Removes views until the rest is within the limits. A reader can walk over any number of names. So those without rows go
-    /// first if there are too many, then the long idle, then the newest. The most recently used view stays, whatever its size.
-    /// Otherwise each use would request it again.
-    private mutating func makeRoom() {
-        var bytes: Int = self.size.bytes
-        var (bytesMax, viewsMax): (Int, Int) = (self.settings.bytesMax.rawValue, self.settings.viewsMax)
-        func fits() -> Bool { bytes <= bytesMax && self.views.count <= viewsMax }
-        if fits() { return }
-        let areTooMany: Bool = self.views.count > viewsMax
-        // An eighth is freed at once, so that the next views need no search.
-        (bytesMax, viewsMax) = (bytesMax - bytesMax / 8, viewsMax - viewsMax / 8)
-        let byUse = self.views.map { (topic: $0.key, rank: ($0.value.lastUse, $0.value.number)) }.sorted {
-            $0.rank < $1.rank
-        }
-        let older: [ViewTopic] = byUse.dropLast().map(\.topic)
-        var first: [ViewTopic] = []
-        if areTooMany {
-            first = older.filter(self.isWorthless)
-            // Readers wait for these, so some of them stay.
-            first += older.filter { self.views[$0]?.shown == nil }.dropLast(viewsMax / 8)
-        }
-        if let now = byUse.last?.rank.0 {
-            let idle = Nanoseconds(self.settings.idleTime.rawValue / 2)
-            let newest: [ViewTopic] = byUse.dropLast().sorted { $0.rank.1 > $1.rank.1 }.map(\.topic)
-            first += byUse.filter { now.since($0.rank.0) > idle }.map(\.topic)
-            first += newest.filter { self.views[$0]?.shown != nil }
-        }
-        for topic in first + older where !fits() && self.views[topic] != nil {
-            bytes -= self.views[topic]?.rows.bytes ?? 0
-            self.remove(topic)
-        }
-    }
-
-    /// True if the view names nothing, or if it has no rows and none are under way.
-    private func isWorthless(_ topic: ViewTopic) -> Bool {
-        guard let view = self.views[topic], view.shown == nil else { return self.namesNothing(topic) }
-        return !self.hasServer || view.failures > 0 || view.refusal != nil
-    }
-
-    /// True if a server has said that the topic's service, node or folder does not exist.
-    func namesNothing(_ topic: ViewTopic) -> Bool {
-        guard let view = self.views[topic], view.shown != nil else { return false }
-        return switch topic.local {
-        case .service, .node: view.rows.registry.catalogCounts.nodes == 0
-        case .meshService(let name):
-            view.rows.registry.health(ofMeshService: name.description).value.isEmpty
-                && !view.rows.registry.hasTerminatingGateway(naming: name.description)
-        case .keys: view.rows.registry.kvCount == 0
-        case .nodes, .services, .checks, .documents, .meshNames, .meshGateways, .far: false
-        }
-    }
-
-    /// A view that does not change gets no answer for minutes, so `answered` would find it late.
-    private mutating func removeUnused(at now: Instant) {
-        guard now.since(self.sweptAt) >= .seconds(30) else { return }
-        self.sweptAt = now
-        defer { self.views.releaseSpareRoom() }
-        for topic in self.topics {
-            guard let view = self.views[topic], view.isFollowed, now.since(view.lastUse) > self.settings.idleTime
-            else { continue }
-            self.wantSave(within: Self.catalogSaveTime, at: now)
-            self.remove(topic)
-        }
-    }
-
-    private mutating func remove(_ topic: ViewTopic) {
-        if let question = self.views.removeValue(forKey: topic)?.question, question.number != self.comparison {
-            self.directives.append(.cancel(question.number))
-        }
-        self.directives.append(.changed(topic))
     }
 }

@@ -108,6 +108,11 @@ private final class Agent {
         self.obey()
     }
 
+    func watch(_ topic: ViewTopic) throws {
+        try self.follow(topic)
+        self.views.beginWait(for: topic)
+    }
+
     func follow(_ topic: ViewTopic) throws {
         #expect(self.look(topic) == "pending")
         try self.answer(topic)
@@ -208,6 +213,45 @@ private final class Agent {
             if ["empty", "rows"].contains(outcome) { try agent.answer(topic) }
         }
         for topic in real { #expect(agent.found(topic) != nil, "\(topic)") }
+    }
+
+    @Test func watchesAndOtherReadersKeepTheirViews() throws {
+        var settings = ViewSettings()
+        settings.viewsMax = 16
+        let agent = try Agent(settings)
+        try agent.follow(.service(named: "web"))
+        var watched: [ViewTopic] = []
+        for number in 1...100 {
+            agent.pass(1)
+            let topic = ViewTopic.service(named: "watched-\(number)")
+            if agent.views.hasRoomToWatch(topic) {
+                try agent.watch(topic)
+                watched.append(topic)
+            }
+            if number == 50 { try agent.watch(.meshService(named: "upstream")) }
+            try agent.follow(.service(named: "none-\(number)"))
+        }
+        #expect(watched.count == 16 && agent.views.size.views <= 33)
+        for topic in watched + [.service(named: "web"), .meshService(named: "upstream")] {
+            #expect(agent.found(topic) != nil, "\(topic)")
+        }
+    }
+
+    @Test(arguments: [false, true]) func aFullServerHasRoomForProxies(isWatched: Bool) throws {
+        var settings = ViewSettings()
+        (settings.viewsMax, settings.isShared) = (16, true)
+        let server = try Agent(settings)
+        for topic in (1...16).map({ ViewTopic.service(named: "none-\($0)") }) {
+            if isWatched { try server.watch(topic) } else { try server.follow(topic) }
+        }
+        #expect(server.look(.meshService(named: "web")) == "pending")
+        #expect(server.look(.service(named: "web")) == (isWatched ? "failed" : "pending"))
+    }
+
+    @Test func anAgentKeepsFewEmptyViewsOfOtherDatacenters() throws {
+        try self.agent.watch(ViewTopic.meshService(named: "upstream").at("dc2"))
+        for number in 1...300 { try self.agent.follow(ViewTopic.meshService(named: "none-\(number)").at("dc2")) }
+        #expect(self.agent.views.size.views == 2 + 256)
     }
 
     @Test func largeNewViewsPushOutNoEarlierOnes() throws {

@@ -37,7 +37,7 @@ extension ClusterError {
     public static let unreachableDatacenter: ClusterError = .notAccepted(
         "Remote DC has no server currently reachable: serai datacenter list shows why")
 
-    public static let tooManyViews: ClusterError = .refused(.tooMany, "this server follows too much of that datacenter")
+    public static let tooManyViews: ClusterError = .refused(.tooMany, "this node has no room for another view")
 
     public var isNoPath: Bool { self == .noPath }
 }

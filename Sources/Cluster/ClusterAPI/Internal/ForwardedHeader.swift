@@ -25,4 +25,8 @@ public enum ForwardedHeader {
     /// headers are those of the real answer. An agent of an older version passes the refusal on.
     /// In a request: the agent can fetch parts, so the server may also use them for a body that would fit.
     public static let parts: String = "X-Serai-Parts"
+    /// In a request over a link: the node that the client has asked. It only tells callers apart.
+    public static let farNode: String = "X-Serai-Far-Node"
+    /// In a refusal: other responses fill the memory, so a read may succeed soon.
+    public static let lacksMemory: String = "X-Serai-Lacks-Memory"
 }
