@@ -1,7 +1,7 @@
 # takes: 60 s
 """`serai leave` on a server says what has happened, and a server that has left can come back."""
 
-from harness import PRODUCTION, eventually
+from harness import PRODUCTION, Cluster, Setting, eventually
 
 SETTING = PRODUCTION.sized(servers=3)
 
@@ -19,6 +19,23 @@ def test_a_server_that_is_killed_after_its_removal_joins_again(cluster):
     server.start(wait=False)
     eventually(leader.voters, lambda names: len(names) == 3, seconds=60)
     assert server.logged("had left the cluster before this start")
+
+
+def test_such_a_server_also_joins_after_the_others_have_moved(folder):
+    with Cluster(folder, Setting(servers=2, agents=0, tls=False, subnet="127.0.1")) as cluster:
+        cluster.expect("was removed from the cluster")
+        other = cluster.leader()
+        (server,) = (one for one in cluster.servers if one is not other)
+        server.serai("leave")
+        eventually(lambda: not server.is_running)
+        (aside,) = server.data.glob("raft.left-*")
+        aside.rename(server.data / "raft")
+        other.stop()
+        other.config |= {"bind_addr": "127.0.1.21", "client_addr": "127.0.1.21"}
+        other.start()
+        server.config["retry_join"] = [other.host]
+        server.start(wait=False)
+        eventually(other.voters, lambda names: len(names) == 2, seconds=60)
 
 
 def test_a_server_that_is_killed_before_its_removal_stays(cluster):
