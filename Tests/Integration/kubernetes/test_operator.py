@@ -73,9 +73,26 @@ def test_servers_grow_shrink_and_roll_back(vm):
         has_voters(vm, 3)
         upgrade("--set=servers.replicas=1", "--wait")
         has_voters(vm, 1)
+        advice = run("serai", "doctor", "-format=json", env=vm.env, check=False).stdout
+        assert not re.search("ssh|systemctl", advice), advice
         # These two start with the volumes of servers that have left.
         run("helm", "rollback", "serai", "-n", "serai", "--wait")
         has_voters(vm, 3)
+
+
+def test_servers_return_after_the_last_one_has_moved(vm):
+    upgrade("--set=servers.replicas=1", "--wait")
+    has_voters(vm, 1)
+    kube.kubectl("-n", "serai", "delete", "pod", "serai-server-0")
+    has_voters(vm, 1)
+    run("helm", "rollback", "serai", "-n", "serai", "--wait")
+    has_voters(vm, 3)
+
+
+def test_doctors_command_for_proxies_works_in_an_agents_pod(vm):
+    pod = kube.pods("serai", COMPONENT + "agent")[0]["metadata"]["name"]
+    words = f"kubectl -n serai exec -i {pod} -- serai connect status -token-file /dev/stdin -format=json".split()
+    assert json.loads(run(*words, stdin=vm.env["CONSUL_HTTP_TOKEN"]).stdout) is not None
 
 
 def test_fewer_servers_are_refused_only_if_those_that_stay_are_down(vm):

@@ -33,7 +33,11 @@ enum PodAdvice {
             let meant: Node? =
                 nodes.first { words.contains($0.Address[...]) || words.contains($0.Node[...]) }
                 ?? nodes.first { finding.subjects.contains($0.Node) && finding.command.hasPrefix("sudo ") }
-            if let command = meant.flatMap({ Self.command(for: $0, insteadOf: finding.command) }) {
+            if finding.code == "few-voters", let namespace: String = meant?.place?.namespace {
+                report.findings[index].remedy =
+                    "Set servers.replicas of the chart to 3, and see that these pods are ready."
+                report.findings[index].command = Shell.line("kubectl -n \(value: namespace) get pods -o wide")
+            } else if let command = meant.flatMap({ Self.command(for: $0, insteadOf: finding.command) }) {
                 report.findings[index].command = command
             }
         }
@@ -52,6 +56,13 @@ enum PodAdvice {
         if command.contains("journalctl") { return start + Shell.line("logs --tail=50 \(pod)") }
         // The pod may be gone, or have a successor with another name.
         if command.contains("systemctl start") { return start + "get pods -o wide" }
+        if command.contains("serai connect status") {
+            return start + Shell.line("exec -i \(pod)")
+                + " -- serai connect status -token-file /dev/stdin <operator.token"
+        }
+        if command.contains("serai connect envoy") {
+            return Shell.line("kubectl get pods -A --field-selector \(value: "spec.nodeName=" + host)")
+        }
         return command.contains("serai") ? nil : Shell.line("kubectl describe node \(host)")
     }
 }
