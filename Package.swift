@@ -137,6 +137,7 @@ let modules: [Module] = [
         path: "Access/IdentityProviders",
         imports: [
             "Cryptography", "Units", "JSON", "AccessPolicy", "Certificates", "WebClient", "Gzip", "Sockets", "Files",
+            "Threads",
         ],
         products: [nioCore, nioPosix, nioSSL, logging],
         testImports: ["Processes"]),
@@ -277,7 +278,7 @@ let modules: [Module] = [
         imports: [
             "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
             "CatalogFilters", "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA",
-            "LocalAgent", "Files", "Transport", "MeshAddresses",
+            "LocalAgent", "Files", "Transport", "MeshAddresses", "Threads",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testImports: ["HCL"]),
@@ -325,11 +326,14 @@ let modules: [Module] = [
     // front ends
     Module(path: "FrontEnds/WebUI", tested: false, kind: .c),
     Module(
+        path: "FrontEnds/Forwarding", imports: ["Units", "Protocol", "Threads", "Gzip", "ClusterAPI"],
+        products: [nioCore], tested: false),
+    Module(
         path: "FrontEnds/HTTPAPI",
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "Filter", "Protocol", "Registry", "CatalogFilters", "MeshPolicy",
             "PreparedQueries", "AccessPolicy", "Threads", "Certificates", "Sockets", "ClusterAPI", "Audit",
-            "Authentication", "LocalAgent", "Gzip", "Files", "Pattern", "Fairness",
+            "Authentication", "LocalAgent", "Gzip", "Files", "Pattern", "Fairness", "Forwarding",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioHTTP2, hpack, nioSSL, nioTLS, logging, protobuf],
         testImports: ["APIFixtures", "AllRoutes", "CZlib", "Cryptography"],
@@ -353,7 +357,7 @@ let modules: [Module] = [
         imports: [
             "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "Registry", "MeshPolicy", "AccessPolicy",
             "ClusterAPI", "LocalAgent", "HTTPAPI", "CatalogFilters", "Certificates", "APIAnswers", "Threads",
-            "Fairness",
+            "Fairness", "Forwarding",
         ],
         products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"]),
     Module(
@@ -368,7 +372,7 @@ let modules: [Module] = [
         imports: [
             "MeshPolicy", "Filter", "Diagnosis", "Certificates", "Doctor",
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
-            "Backups", "RestorePreview", "Admission", "APIAnswers",
+            "Backups", "RestorePreview", "Admission", "APIAnswers", "Forwarding",
         ],
         products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"]),
     Module(
@@ -381,7 +385,7 @@ let modules: [Module] = [
         path: "FrontEnds/UIRoutes",
         imports: [
             "Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy",
-            "ClusterAPI", "LocalAgent", "WebUI", "HTTPAPI", "MeshRoutes", "Gzip",
+            "ClusterAPI", "LocalAgent", "WebUI", "HTTPAPI", "MeshRoutes", "Gzip", "Forwarding",
         ],
         products: [nioCore], testImports: ["APIFixtures"]),
     // It reads Consul's records with the decoders of the routes.
@@ -398,7 +402,7 @@ let modules: [Module] = [
             "Replication", "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy",
             "Cryptography",
             "Certificates", "WebClient", "ConsulGossip", "ClusterAPI", "Authentication", "RestorePreview",
-            "HTTPAPI", "ConsulRecords", "ConsulImport", "Sockets", "Diagnosis", "MeshCA",
+            "HTTPAPI", "ConsulRecords", "ConsulImport", "Sockets", "Diagnosis", "MeshCA", "Forwarding",
         ], products: [nioCore, nioPosix, nioSSL, logging], testImports: ["MessagePack"], testProducts: [protobuf]),
     Module(
         path: "FrontEnds/AllRoutes",
@@ -451,7 +455,7 @@ let modules: [Module] = [
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "ConsulGossip",
             "ConsulTakeover", "ConsulImport", "Migration", "Statsd", "Files", "Sockets", "APIModel", "RestorePreview",
-            "Allocator", "Fairness", "Federation", "Peering", "KubeClient", "KubeMapping", "KubeNode",
+            "Allocator", "Fairness", "Federation", "Peering", "KubeClient", "KubeMapping", "KubeNode", "Forwarding",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),
@@ -514,7 +518,7 @@ let modules: [Module] = [
         imports: [
             "ACLRoutes", "APIModel", "AccessPolicy", "AgentRoutes", "AllRoutes", "Audit", "Authentication", "Backups",
             "Certificates", "ClusterAPI", "FakeServer", "HTTPAPI", "Journal", "LocalAgent", "MeshCA", "MeshRoutes",
-            "OperatorRoutes", "Protocol", "Registry", "TestSupport", "Units", "VaultCA", "MeshPolicy",
+            "OperatorRoutes", "Protocol", "Registry", "TestSupport", "Units", "VaultCA", "MeshPolicy", "Forwarding",
         ],
         products: [logging, nioCore, nioPosix], tested: false, optimized: false),
     Module(path: "Testing/Linearizability", imports: ["JSON"], testsCompute: true),

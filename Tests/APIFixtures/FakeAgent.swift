@@ -1,6 +1,7 @@
 import APIModel
 import Backups
 import ClusterAPI
+import Forwarding
 import FoundationEssentials
 import HTTPAPI
 import LocalAgent

@@ -1,12 +1,14 @@
 import Logging
+import Threads
 
-/// Limits the logins that ask their provider at the same time. The others wait in the order of their arrival.
+/// Limits the logins that ask their provider at the same time. The caller with the fewest running ones goes next.
 ///
 /// Each auth method has its own queue, so a slow provider delays only its own logins.
 public actor LoginQueue {
     public struct Limits: Sendable {
         /// Each needs a connection.
         public var running = 100
+        /// Of one caller. All callers share twice as many.
         public var waiting = 1000
         /// Client agents wait for this time and that of the provider (`LoginHandlers.time limit`).
         public var timeLimit = Duration.seconds(30)
@@ -16,8 +18,9 @@ public actor LoginQueue {
 
     private struct Line {
         var running = 0
+        var runningByOwner: [Owner?: Int] = [:]
         /// Each task sleeps until the deadline. It is removed and cancelled when its login has its turn.
-        var waiting: [Task<Void, Never>] = []
+        var waiting: [(task: Task<Void, Never>, owner: Owner?)] = []
         var hasWarned = false
     }
 
@@ -45,28 +48,37 @@ public actor LoginQueue {
     private func enter(_ method: String) async throws(IdentityError) {
         if self.lines[method, default: Line()].running < self.limits.running {
             self.lines[method, default: Line()].running += 1
+            self.lines[method]?.runningByOwner[Owner.current, default: 0] += 1
             return
         }
-        if self.waiting(for: method) >= self.limits.waiting { throw self.refusal(method) }
+        let owner: Owner? = Owner.current
+        let held: Int = self.lines[method]?.waiting.count { $0.owner == owner } ?? 0
+        guard Quota.allows(held: held + 1, used: self.waiting(for: method) + 1, limit: 2 * self.limits.waiting) else {
+            throw self.refusal(method)
+        }
         let wait = Task { [timeLimit = self.limits.timeLimit] in _ = try? await Task.sleep(for: timeLimit) }
-        self.lines[method]?.waiting.append(wait)
+        self.lines[method]?.waiting.append((wait, owner))
         await withTaskCancellationHandler {
             await wait.value
         } onCancel: {
             wait.cancel()
         }
-        guard let place = self.lines[method]?.waiting.firstIndex(of: wait) else { return }
+        guard let place = self.lines[method]?.waiting.firstIndex(where: { $0.task == wait }) else { return }
         self.lines[method]?.waiting.remove(at: place)
         throw Task.isCancelled ? .busy : self.refusal(method)
     }
 
     private func leave(_ method: String) {
-        if self.waiting(for: method) > 0 {
-            self.lines[method]?.waiting.removeFirst().cancel()
+        guard var line: Line = self.lines.removeValue(forKey: method) else { return }
+        line.runningByOwner[Owner.current] = line.runningByOwner[Owner.current].flatMap { $0 > 1 ? $0 - 1 : nil }
+        let loads: [Int] = line.waiting.map { line.runningByOwner[$0.owner] ?? 0 }
+        if let next: Int = loads.indices.min(by: { loads[$0] < loads[$1] }) {
+            line.runningByOwner[line.waiting[next].owner, default: 0] += 1
+            line.waiting.remove(at: next).task.cancel()
         } else {
-            self.lines[method]?.running -= 1
-            if self.lines[method]?.running == 0 { self.lines[method] = nil }
+            line.running -= 1
         }
+        if line.running > 0 { self.lines[method] = line }
     }
 
     /// Warns once until the method has no more logins.

@@ -28,6 +28,11 @@ struct InstanceRemoval {
                 404,
                 "The catalog has no instance with the ID \"\(id)\" on \"\(node)\". /v1/catalog/node/NAME lists the IDs")
         }
+        // The usual refusal would tell the name of a hidden service.
+        guard request.caller.permits(.read(.service, instance.name)) else {
+            throw APIError(
+                403, "Permission denied: the token lacks permission 'service:write' on the service of this instance")
+        }
         try request.require(.write(.service, instance.name))
         let answer: RemovalAnswer = try await Self(api: api, request: request, instance: instance).run(in: registry)
         return .json(request, encoding: answer)

@@ -55,7 +55,8 @@ extension HTTPAPI {
         {
             sidecar = try await self.identify(token, from: request.tokenSender)
         }
-        return LocalWriter(isLimited: !request.caller.isUnlimited) { [checked, sidecar] question in
+        return LocalWriter(isLimited: !request.caller.isUnlimited, owner: request.owner) {
+            [checked, sidecar] question in
             if checked.contains(question) { return nil }
             guard request.caller.permits(question) else {
                 return sidecar?.permits(question) == true ? nil : request.caller.refusal(of: question)

@@ -1,4 +1,5 @@
 import ClusterAPI
+import Forwarding
 import HTTPAPI
 import JSON
 import LocalAgent

@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import Forwarding
 import HTTPAPI
 import JSON
 import MeshPolicy

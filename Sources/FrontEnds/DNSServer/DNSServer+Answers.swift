@@ -275,7 +275,8 @@ extension DNSServer {
 
     private func recurse(_ query: DNSMessage, _ job: Job) async -> [UInt8] {
         let limit = job.overTCP ? 65_535 : job.responder.datagramLimit(query)
-        return await job.rules.recursors?.ask(query, overTCP: job.overTCP)?.packet(limit: limit) ?? job.failure
+        return await job.rules.recursors?.ask(query, overTCP: job.overTCP, for: job.asker.address)?.packet(limit: limit)
+            ?? job.failure
     }
 
     /// Adds the addresses that recursors know for names outside our domains.
@@ -284,10 +285,10 @@ extension DNSServer {
         var draft = draft
         let type = draft.query.questions[0].type
         for name in draft.aliases {
-            draft.response.answers += await recursors.addresses(of: name, type: type)
+            draft.response.answers += await recursors.addresses(of: name, type: type, for: job.asker.address)
         }
         for name in draft.hosts {
-            draft.response.additional += await recursors.addresses(of: name, type: type)
+            draft.response.additional += await recursors.addresses(of: name, type: type, for: job.asker.address)
         }
         return job.responder.finish(draft)
     }

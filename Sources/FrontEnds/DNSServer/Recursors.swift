@@ -1,7 +1,7 @@
 import DNSCodec
 import NIOCore
 import NIOPosix
-import Synchronization
+import Threads
 import Units
 
 /// Asks other name servers about names outside our domains. Nothing is cached. Each question uses its own port and its
@@ -9,23 +9,20 @@ import Units
 final class Recursors: Sendable {
     private let settings: DNSRecursionSettings
     private let group: any EventLoopGroup
-    private let pending = Mutex(0)
+    /// One client gets half.
+    private let pending: Quota
 
     init(settings: DNSRecursionSettings, group: any EventLoopGroup) {
         self.settings = settings
         self.group = group
+        self.pending = Quota(limit: 2 * settings.maximumPending)
     }
 
     /// Returns the answer of the first recursor that knows one, with the query's id. NXDOMAIN counts as an answer, but
     /// failures and refusals don't. Nil if no recursor has an answer or too many questions are running.
-    func ask(_ query: DNSMessage, overTCP: Bool) async -> DNSRecursorAnswer? {
-        let mayAsk = self.pending.withLock { pending in
-            if pending >= self.settings.maximumPending { return false }
-            pending += 1
-            return true
-        }
-        guard mayAsk else { return nil }
-        defer { self.pending.withLock { $0 -= 1 } }
+    func ask(_ query: DNSMessage, overTCP: Bool, for client: [UInt8]) async -> DNSRecursorAnswer? {
+        guard let slot: Quota.Reservation = self.pending.reserve(for: Owner(address: client)) else { return nil }
+        defer { withExtendedLifetime(slot) {} }
         let order = self.settings.strategy == .random ? self.settings.recursors.shuffled() : self.settings.recursors
         for recursor in order {
             guard let answer = await self.ask(query, recursor, overTCP: overTCP) else { continue }
@@ -36,12 +33,12 @@ final class Recursors: Sendable {
     }
 
     /// The addresses of a host. Empty if no recursor knows them.
-    func addresses(of name: DNSName, type: DNSRecordType) async -> [DNSRecord] {
+    func addresses(of name: DNSName, type: DNSRecordType, for client: [UInt8]) async -> [DNSRecord] {
         let query = DNSMessage(
             recursionDesired: true, questions: [DNSQuestion(name: name, type: type == .aaaa ? .aaaa : .a)],
             extension: DNSExtension(payloadSize: 1232))
-        var answer = await self.ask(query, overTCP: false)
-        if answer?.message.truncated == true { answer = await self.ask(query, overTCP: true) }
+        var answer = await self.ask(query, overTCP: false, for: client)
+        if answer?.message.truncated == true { answer = await self.ask(query, overTCP: true, for: client) }
         let records = answer?.message.answers.filter { [.a, .aaaa, .cname].contains($0.data.type) } ?? []
         return Array(records.prefix(Self.maximumRecords))
     }

@@ -18,6 +18,10 @@ public struct APIError: Error, Sendable, Equatable {
     var isRouted = true
     /// True to add the headers of a read without a leader. Consul does that for refused reads of the catalog and of sessions.
     var isMarked = false
+    /// True if the view that was chosen for a read is gone.
+    var hasLostView: Bool = false
+    /// See `APIResponse.lacksMemory`.
+    var lacksMemory: Bool = false
 
     public init(_ status: Int, _ text: String, retryAfter: Int? = nil) {
         self.status = status
@@ -44,6 +48,7 @@ public struct APIError: Error, Sendable, Equatable {
         if let retryAfter = self.retryAfter { response.headers.append(("Retry-After", String(retryAfter))) }
         response.closes = self.closes
         response.isNotPlaced = self.isNotPlaced
+        response.lacksMemory = self.lacksMemory
         response.isRouted = self.isRouted
         if self.isMarked { response.mark = ReadHeaders(index: 1, knownLeader: false, lastContact: .zero) }
         return response

@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import Forwarding
 import NIOCore
 import Registry
 import Units
@@ -37,12 +38,6 @@ public enum APIMethod: Sendable, Equatable {
     }
 }
 
-/// Provides the pieces of a large body one by one, and nil at the end. Only one task may read it.
-public struct BodyStream: Sendable {
-    public var next: @Sendable () async throws -> ByteBuffer?
-    public init(next: @escaping @Sendable () async throws -> ByteBuffer?) { self.next = next }
-}
-
 /// A request as the routes get it. It came over a socket or was forwarded by a client agent.
 public struct APIRequest: Sendable {
     private(set) var received: ReceivedRequest
@@ -58,12 +53,10 @@ public struct APIRequest: Sendable {
     var uses: Unmanaged<AccessUses>?
     /// The caller that a server has just named. `authorize` uses it once, even if access rights change again meanwhile.
     var identified: Caller?
-    /// Not nil if a view of another place may answer. `caller` then has the rights there, and this one those here.
+    /// The token's permissions in the local datacenter. Set only for remote reads, where `caller` has those of that place.
     var homeCaller: Caller?
-    /// True if the view of the other datacenter may not answer, so each state is fetched from there.
-    var fetchesFarRows: Bool = false
-    /// True if the rows of the peer in `?peer` answer.
-    var readsPeer: Bool = false
+    /// `dispatch` sets it.
+    var plan: RequestPlan = .handler
     /// True if no server can serve `?merge-central-config`, so a view shows the proxies as they were registered.
     var skipsDefaults: Bool = false
     var phase: ReadPhase = .inTask
@@ -72,8 +65,6 @@ public struct APIRequest: Sendable {
     /// Collects what the audit file says about this request. Nil if it says nothing.
     public var auditNote: AuditNote?
     public var source: ReadSource = .server
-    /// True when the relay has left the request to its handler.
-    var hasPassedRelay = false
 
     init(
         _ received: ReceivedRequest, body: ByteBuffer, stream: BodyStream? = nil, connection: ConnectionSignal? = nil
@@ -104,6 +95,10 @@ public struct APIRequest: Sendable {
         request.phase = .inTask
         return request
     }
+
+    var isHandledHere: Bool { self.plan == .handler || self.plan == .handlerAfterRelay }
+    var readsPeer: Bool { self.plan == .peerView }
+    var readsFarView: Bool { self.plan == .peerView || self.plan == .datacenterView }
 
     /// The public name of the caller's token, for the log.
     public var identity: String { self.caller.accessor }

@@ -1,4 +1,5 @@
 import ClusterAPI
+import Forwarding
 import NIOCore
 import Protocol
 import Threads
@@ -14,8 +15,10 @@ public struct ReadHeaders: Sendable, Equatable {
     public var consistency: StaticString?
     /// True if the caller may not see everything.
     public var isFiltered = false
-    /// A hash of the rows of another datacenter, whose next history may repeat an index. 0 for this one.
-    var farRows: UInt64 = 0
+    /// True to send `X-Consul-Query-Backend`.
+    var namesBackend: Bool = false
+    /// A hash of the rows if their index does not identify them, as that of another datacenter's next history. Else 0.
+    var rowsHash: UInt64 = 0
     /// The cache result of a read with `?cached`. Nil for other reads.
     public var cache: Cache?
 
@@ -57,7 +60,7 @@ public struct APIResponse: Sendable {
     public var status: Int
     public var content: Content
     public var body: ByteBuffer
-    /// The same body, if it is cached for further answers.
+    /// The owner of the body, or of its compressed form, if it is cached for further answers.
     public var cached: CachedBody?
     /// Used instead of `body` when the body is too large for memory. It is sent in chunks.
     public var stream: BodyStream?
@@ -72,6 +75,8 @@ public struct APIResponse: Sendable {
     public var closes = false
     /// True when no command of this request was added to the log. A client agent is told that.
     var isNotPlaced = false
+    /// True for a refusal because other responses fill the memory. The client's connection repeats such a read.
+    var lacksMemory: Bool = false
     /// For the audit file of the agent that forwarded the request.
     var audited: AuditedChange?
     /// True for answers of a route. They may be compressed, so they have the header `Vary`. Other answers are never compressed.
@@ -166,9 +171,25 @@ public struct APIResponse: Sendable {
             }
             if let index = mark.index { add("X-Consul-Index", "", String(max(index, 1))) }
             add("X-Consul-Knownleader", "", mark.knownLeader ? "true" : "false")
+            if mark.namesBackend { add("X-Consul-Query-Backend", "", "blocking-query") }
             if mark.isFiltered { add("X-Consul-Results-Filtered-By-Acls", "", "true") }
             add("X-Consul-Lastcontact", "", String(mark.lastContact.rawValue / 1_000_000))
         }
         for header in self.headers { add(nil, header.name, header.value) }
+    }
+}
+
+extension APIResponse {
+    /// The same answer with all of a stream in its body.
+    func collected() async -> APIResponse {
+        guard let stream = self.stream else { return self }
+        var response: APIResponse = self
+        response.stream = nil
+        do {
+            while var piece = try await stream.next() { response.body.writeBuffer(&piece) }
+        } catch {
+            return .text(500, "reading the response failed: \(error)")
+        }
+        return response
     }
 }

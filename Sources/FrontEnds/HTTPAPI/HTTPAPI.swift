@@ -3,6 +3,7 @@ import Audit
 import Authentication
 import ClusterAPI
 import Fairness
+import Forwarding
 import LocalAgent
 import Logging
 import NIOCore
@@ -85,8 +86,7 @@ public final class HTTPAPI: Sendable {
         self.requestTimes = RequestTimes(routes)
         self.answerCache = AnswerCache(limit: settings.answerCacheSize)
         self.receivedBodies = ReceivedBodies(limit: ByteCount(settings.answerCacheSize.rawValue / 4))
-        self.clients = ClientConnections(
-            limit: settings.maximumConnections, limitOfAddress: settings.maximumConnectionsPerClient)
+        self.clients = ClientConnections(settings, logger: logger)
         cluster.observeHistory { [weak cache = self.answerCache] in cache?.beginHistory(at: surroundings.now()) }
     }
 
@@ -162,6 +162,14 @@ public final class HTTPAPI: Sendable {
     /// Nil on a server.
     var forwarder: (any RequestForwarder)? {
         if case .elsewhere(let forwarder) = self.answerer { forwarder } else { nil }
+    }
+
+    /// For the plan `.server`, which only a client agent makes.
+    var serverLink: any RequestForwarder {
+        get throws(APIError) {
+            guard let forwarder else { throw APIError(ClusterError.noServers) }
+            return forwarder
+        }
     }
 
     // MARK: writing

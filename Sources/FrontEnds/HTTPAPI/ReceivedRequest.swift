@@ -1,5 +1,6 @@
 import ClusterAPI
 import Fairness
+import Forwarding
 import Synchronization
 import Threads
 import Units
@@ -42,7 +43,7 @@ final class ReceivedRequest: Sendable {
         token: String, client: ClientInfo, agent: ForwardingAgent? = nil, bodySize: Int, isOnLoop: Bool = false
     ) throws(APIError) {
         let match: RouteTable.Match = api.routes.match(method, parts.path)
-        let node: String = agent?.isAgent == true ? agent?.node ?? "" : ""
+        let node: String = agent?.chargedNode ?? ""
         let lane: Lane =
             client.recent?.lane(token: token, match) { api.lane(token: token, address: client.address, match) }
             ?? api.lane(token: token, address: client.address, node: node, match)
@@ -82,30 +83,6 @@ final class ReceivedRequest: Sendable {
         (self.lane, self.size, self.reservations) = (first.lane, first.size, first.reservations)
         self.budget = first.budget?.fresh
     }
-}
-
-/// The agent that forwarded a request.
-struct ForwardingAgent: Sendable {
-    /// The agent's node name. Nil when the client sent the request directly.
-    var node: String?
-    /// The agent's node id as a UUID, from its certificate. Empty when no agent forwarded the request.
-    var id = ""
-    /// How long the agent waits for the answer.
-    var timeLimit: Nanoseconds?
-    /// True when the request came over an agent's authenticated connection.
-    var isAgent = false
-    /// True when a server of another datacenter takes the place of the agent.
-    var isLink: Bool = false
-    /// True when the node asks for itself, and not for a client.
-    var isOwnCall: Bool = false
-    /// True when the agent writes the request's line in an audit file.
-    var isAudited = false
-    /// See `ForwardedHeader.newHistory`.
-    var hasNewHistory: Bool = false
-    /// See `ForwardedHeader.parts`.
-    var takesParts: Bool = false
-    /// See `ForwardedHeader.translates`.
-    var translates: Bool = false
 }
 
 /// The few headers that matter. They are "" when the request has none.
@@ -171,6 +148,8 @@ extension APIRequest {
     public var token: String { self.received.token }
     public var client: ClientInfo { self.received.client }
     var lane: Lane { self.received.lane }
+    /// Whom the request is charged to.
+    public var owner: Owner { self.lane.account.owner }
     var began: Instant { self.received.began }
     public var host: String { self.received.headers.host }
     var pageOrigin: String { self.received.headers.pageOrigin }

@@ -1,5 +1,6 @@
 import Backups
 import ClusterAPI
+import Forwarding
 import HTTPAPI
 import NIOCore
 import Registry

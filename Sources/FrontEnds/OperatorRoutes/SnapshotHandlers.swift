@@ -2,6 +2,7 @@ import AccessPolicy
 import Backups
 import Certificates
 import ClusterAPI
+import Forwarding
 import FoundationEssentials
 import HTTPAPI
 import JSON

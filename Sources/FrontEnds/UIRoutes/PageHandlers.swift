@@ -1,4 +1,5 @@
 import ClusterAPI
+import Forwarding
 import Gzip
 import HTTPAPI
 import NIOCore

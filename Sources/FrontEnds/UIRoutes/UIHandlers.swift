@@ -15,7 +15,9 @@ enum UIHandlers {
         let filter = try request.filter(.wholeNode)
         return try await api.read(request, { $0.wholeNodes }) { nodes, mark in
             .json(request, mark: mark, capacity: nodes.count * 1024) { writer in
-                writer.array(nodes.map { api.newest($0) }.filtered(by: filter)) { $0.wholeNode($1) }
+                writer.array(nodes.map { request.peer.isEmpty ? api.newest($0) : $0 }.filtered(by: filter)) {
+                    $0.wholeNode($1)
+                }
             }
         }
     }
@@ -25,7 +27,9 @@ enum UIHandlers {
         if name.isEmpty { throw APIError(400, "Missing node name") }
         return try await api.read(request, { $0.wholeNode(name) }) { node, mark throws(APIError) in
             guard let node else { return APIResponse(status: 404) }
-            return .json(request, mark: mark, capacity: 4096) { $0.wholeNode(api.newest(node)) }
+            return .json(request, mark: mark, capacity: 4096) {
+                $0.wholeNode(request.peer.isEmpty ? api.newest(node) : node)
+            }
         }
     }
 

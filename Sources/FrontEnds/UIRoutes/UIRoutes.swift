@@ -30,13 +30,13 @@ public struct UIRoutes {
             Route(
                 .get, "/v1/internal/ui/nodes", UIHandlers.nodes, of: .node, needs: .byContent,
                 lists: .all(.node, .service),
-                audit: .internalCall),
+                audit: .internalCall, traits: .acceptsPeer),
             Route(
                 .get, "/v1/internal/ui/node/*", UIHandlers.node, of: .node, needs: .byContent, lists: .onNode,
-                audit: .internalCall),
+                audit: .internalCall, traits: .acceptsPeer),
             Route(
                 .get, "/v1/internal/ui/services", UIHandlers.services, of: .service, needs: .byContent,
-                lists: .all(.node, .service), audit: .internalCall),
+                lists: .all(.node, .service), audit: .internalCall, traits: .acceptsPeer),
             Route(
                 .get, "/v1/internal/ui/gateway-services-nodes/*", UIHandlers.gatewayServices, of: .service,
                 needs: .named(.read, .service), lists: .all(.node, .service), audit: .internalCall),

@@ -1,6 +1,7 @@
 import ClusterAPI
 import ConsulImport
 import ConsulRecords
+import Forwarding
 import FoundationEssentials
 import HTTPAPI
 import JSON

@@ -25,7 +25,7 @@ public final class GRPCServer: Sendable {
         public var requestBytes: Quota = .requests
         /// The number of simultaneous calls on one connection. The client delays further calls.
         public var callsMax = 100
-        /// Connections above this number are closed immediately.
+        /// Connections of one address above this number are closed immediately.
         public var connectionsMax = 32_768
         /// After this time without data from a client, the server sends a ping.
         public var silenceMax = TimeAmount.seconds(60)
@@ -46,12 +46,15 @@ public final class GRPCServer: Sendable {
     private let methods: [String: Handler]
     private let settings: Settings
     private let logger: Logger
+    /// One address gets half, and at most 65 % of the files.
+    private let slots: Quota
     private let state = Mutex(State())
 
     /// - Parameter methods: the handlers by path, `/package.Service/Method`.
     public init(_ methods: [String: Handler], settings: Settings = Settings(), logger: Logger) {
         self.methods = methods
         self.settings = settings
+        self.slots = Quota(limit: min(2 * settings.connectionsMax, FileReserve.limit / 10 * 13))
         self.logger = logger
     }
 
@@ -110,9 +113,10 @@ public final class GRPCServer: Sendable {
 
     private func admit(_ channel: any Channel) throws {
         let id = ObjectIdentifier(channel)
+        let slot: Quota.Reservation? = self.slots.reserve(for: Owner(address: channel.remoteAddress?.ipAddress ?? ""))
         let (isAdmitted, isNews) = self.state.withLock { state in
             if state.isStopping { return (false, false) }
-            if state.connections.count >= self.settings.connectionsMax {
+            if slot == nil {
                 defer { state.isFull = true }
                 return (false, !state.isFull)
             }
@@ -123,10 +127,13 @@ public final class GRPCServer: Sendable {
         if isNews {
             self.logger.warning(
                 "refusing new gRPC connections, because too many are open",
-                metadata: ["open": "\(self.settings.connectionsMax)"])
+                metadata: ["open": "\(self.slots.used)"])
         }
         guard isAdmitted else { throw NotAdmitted() }
-        channel.closeFuture.whenComplete { _ in self.state.withLock { $0.connections[id] = nil } }
+        channel.closeFuture.whenComplete { _ in
+            self.state.withLock { $0.connections[id] = nil }
+            _ = slot?.resize(to: 0)
+        }
     }
 
     /// Accepts no more calls and waits for the running ones. After `time`, the remaining connections are closed.

@@ -2,6 +2,7 @@ import Backups
 import Certificates
 import ClusterAPI
 import ConsulImport
+import Forwarding
 import HTTPAPI
 import Logging
 import MeshCA

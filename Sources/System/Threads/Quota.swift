@@ -3,6 +3,9 @@ import Units
 
 /// Whom a resource is charged to. It is a keyed hash, so tables hold no secret and no long text.
 public struct Owner: Hashable, Sendable {
+    /// The caller of a login, for the queues below its handler.
+    @TaskLocal public static var current: Owner?
+
     private let hash: Int
 
     public init(token: String = "", address: String, node: String = "") {
@@ -72,11 +75,18 @@ public final class Quota: Sendable {
         return reservation.resize(to: size, always: always) ? reservation : nil
     }
 
+    /// The rule itself, for a table that knows the owners of its rows. Both amounts include what the owner asks for.
+    public static func allows(held: Int, used: Int, limit: Int) -> Bool {
+        // The last unit is there to be used, too.
+        held <= limit - used + 1
+    }
+
     private func add(_ change: Int, for owner: Owner, always: Bool) -> Bool {
         self.state.withLock { state in
             let held: Int = (state.byOwner[owner] ?? 0) + change
-            // The last unit is there to be used, too.
-            guard always || change < 0 || held <= self.limit - state.used - change + 1 else { return false }
+            guard always || change < 0 || Self.allows(held: held, used: state.used + change, limit: self.limit) else {
+                return false
+            }
             state.used += change
             state.byOwner[owner] = held > 0 ? held : nil
             if state.used == 0 { state.byOwner.releaseSpareRoom() }

@@ -4,6 +4,7 @@ import IdentityProviders
 import Logging
 import Synchronization
 import Testing
+import Threads
 
 @Suite("Logins that wait for their turn", .timeLimit(.minutes(1))) struct LoginQueueTests {
     /// Logins of one method. Each runs until the test ends it.
@@ -11,6 +12,7 @@ import Testing
         let queue: LoginQueue
         let begun = Mutex<[Int]>([])
         let mayEnd = Atomic(false)
+        let ending = Atomic(-1)
 
         init(running: Int, waiting: Int, timeLimit: Duration = .seconds(3600)) {
             var limits = LoginQueue.Limits()
@@ -23,7 +25,9 @@ import Testing
             do throws(IdentityError) {
                 try await self.queue.run(for: "pods") { () async throws(IdentityError) in
                     self.begun.withLock { $0.append(number) }
-                    while !self.mayEnd.load(ordering: .relaxed) { try? await Task.sleep(for: .milliseconds(2)) }
+                    while !self.mayEnd.load(ordering: .relaxed), self.ending.load(ordering: .relaxed) != number {
+                        try? await Task.sleep(for: .milliseconds(2))
+                    }
                     if number % 2 == 1 { throw .refusedByProvider("odd") }
                 }
                 return true
@@ -81,6 +85,19 @@ import Testing
         }
         let late = "the identity provider can't be used: late"
         #expect(refusals == ["too many logins are waiting for identity providers; try again later", late, late, late])
+    }
+
+    @Test func anotherCallerPassesAFullQueue() async throws {
+        let crowd = Crowd(running: 2, waiting: 8)
+        var logins: [Task<Bool, Never>] = []
+        for number in 0..<10 { logins.append(try await crowd.add(number)) }
+        #expect(await !crowd.login(10))
+        logins.append(try await Owner.$current.withValue(Owner(address: "other")) { try await crowd.add(11) })
+        crowd.ending.store(0, ordering: .relaxed)
+        while crowd.begun.withLock(\.count) < 3 { try await Task.sleep(for: .milliseconds(1)) }
+        #expect(crowd.begun.withLock { $0 } == [0, 1, 11])
+        crowd.mayEnd.store(true, ordering: .relaxed)
+        for login in logins { #expect(await login.value) }
     }
 
     @Test func aWaitHasAnEnd() async throws {

@@ -102,7 +102,7 @@ import Units
     @Test func aCallerAtTheEndOfItsShareGetsNoLargeResponse() async throws {
         var settings = HTTPAPISettings()
         let quota = Quota(limit: 400_000)
-        settings.responseBytes = quota
+        (settings.responseBytes, settings.connectionLimits.repetitions) = (quota, 1)
         let world = await AccessWorld(settings: settings)
         let greedy = await world.token(#"key "web" { policy = "write" }"#)
         _ = await world.access.ask("PUT", "kv/web", String(repeating: "x", count: 20_000), as: greedy)

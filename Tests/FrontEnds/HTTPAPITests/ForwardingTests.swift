@@ -48,7 +48,7 @@ import Units
     @Test func theTokenAndTheAgentsNameGoAlong() async {
         _ = await self.agent.ask("GET", "/v1/kv/a", headers: [("Authorization", "Bearer secret")])
         let headers = self.agent.cluster.forwarded.last?.headers.map { "\($0.name): \($0.value)" }
-        #expect(headers == ["X-Serai-Agent: a1", "X-Consul-Token: secret"])
+        #expect(headers == ["X-Serai-Agent: a1", "X-Consul-Token: secret", "X-Serai-Body: "])
     }
 
     @Test func aSessionMadeThroughAnAgentStandsOnThatAgentsNode() async {

@@ -43,6 +43,12 @@ import Testing
         }
     }
 
+    @Test(arguments: ["nodes", "node/n1", "services"], ["", "stale"])
+    func theListsOfTheWebInterfaceHaveNoLocalRows(_ path: String, option: String) async {
+        let reply = await self.fixture.get("/v1/internal/ui/\(path)?peer=east&\(option)")
+        #expect(reply.status == 200 && !reply.body.contains("ours"))
+    }
+
     @Test func gatewaysAreEmptyAndSummariesIgnoreThePeer() async {
         for path in ["health/ingress/web", "catalog/gateway-services/web"] {
             #expect(await self.fixture.get("/v1/\(path)?peer=east").short == "200 []")

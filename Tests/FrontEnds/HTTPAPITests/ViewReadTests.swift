@@ -59,6 +59,16 @@ import Units
         #expect(self.agent.cluster.forwarded.count == 1)
     }
 
+    @Test(arguments: targets) func aWatchThatLosesItsViewIsAnsweredByTheServer(_ target: String) async {
+        await self.register()
+        let agent = self.agent
+        let waiting = Task { await agent.get(target + "&index=999&wait=10m") }
+        #expect(await eventually { agent.cluster.waiterCount == 1 })
+        agent.cluster.loseViews()
+        self.server.cluster.replace(self.server.cluster.committed)
+        #expect(await waiting.value.short == self.server.get(target).short)
+    }
+
     @Test func ageAndHitsAreTold() async {
         await self.register()
         let reply = await self.agent.get("/v1/health/service/web?cached")

@@ -295,8 +295,9 @@ def test_a_bad_request_ends_only_its_stream_and_a_bad_frame_the_connection(clust
         frames.state.config.validate_outbound_headers = frames.state.config.normalize_outbound_headers = False
         malformed = frames.send("/v1/status/leader", more={"connection": "keep-alive"})
         many = frames.send("/v1/status/leader", more={f"h{number}": "x" for number in range(1100)})
+        long = frames.send("/v1/status/leader", more={f"h{number}": "x" * 1024 for number in range(200)})
         large = frames.send("/v1/kv/shop/a", "PUT", b"x", ends=False, more={"content-length": "9000000"})
-        assert [frames.answer(stream)[0] for stream in (many, large)] == [400, 413]
+        assert [frames.answer(stream)[0] for stream in (many, long, large)] == [400, 400, 413]
         frames.settle(lambda: {malformed, large} <= set(frames.resets))
         assert [frames.resets[stream].name for stream in (malformed, large)] == ["PROTOCOL_ERROR", "NO_ERROR"]
         assert frames.answer(frames.send("/v1/status/leader"))[0] == 200

@@ -22,11 +22,15 @@ def test_clients_and_strangers_can_not_use_up_the_files_of_a_server(folder):
     with cluster, contextlib.ExitStack() as held:
         cluster.expect("refusing new")
         ports = [server.port(name) for name in ("dns", "grpc_tls", "server")]
-        answers = [
-            held.enter_context(Connection(f"http://{server.host}:8500", None)).ask("/v1/status/leader")
-            for _ in range(200)
-        ]
-        assert answers[0].ok and answers[-1].status == 429 and "limit of open files" in answers[-1].text
+        # Idle connections would make room, so these have a request.
+        answers = []
+        for number in range(200):
+            connection = held.enter_context(Connection(f"http://{server.host}:8500", source=f"127.0.9.{number + 1}"))
+            answers.append(connection.ask("/v1/status/leader"))
+            if answers[-1].ok:
+                connection.http.request("GET", "/v1/catalog/services?index=999999")
+        assert answers[0].ok
+        assert any(answer.status == 429 and "limit of open files" in answer.text for answer in answers)
         for port in ports * 100:
             held.enter_context(socket.create_connection((server.host, port), 5))
         # These writes make snapshots, which are new files.

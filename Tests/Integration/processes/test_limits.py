@@ -29,6 +29,8 @@ TRIALS = {}
 
 #: These limits take too long to reach, or need parts that misbehave. scripts/limits tries them in Swift.
 IN_SWIFT = [line.split("\t")[0] for line in (ROOT / "scripts/limits.tsv").read_text().splitlines()]
+#: test_host_shares.py has these.
+IN_SWIFT = [row for row in IN_SWIFT if not row.startswith("shared: ")]
 
 
 @pytest.fixture(scope="module")

@@ -267,6 +267,23 @@ import Units
         await agent.stop()
     }
 
+    @Test(arguments: [0, 4]) func aProgramThatFillsTheAgentLeavesAReserve(checks: Int) async throws {
+        let agent = try await self.bench.agent { ($0.maximumServices, $0.maximumChecks) = (16, 32) }
+        var counts: [Int] = []
+        for name in ["job", "shop"] {
+            for number in 0..<20 {
+                let instance = service(name) {
+                    $0.id = "\(name)\(number)"
+                    $0.checks = (0..<checks).map { ttlCheck("\(name)\(number)-\($0)") }
+                }
+                try? await agent.registerService(instance, replaceExistingChecks: false)
+            }
+            counts.append(await agent.state().services.count { $0.name == name })
+        }
+        #expect(counts == (checks == 0 ? [16, 2] : [8, 1]))
+        await agent.stop()
+    }
+
     @Test func registrationsFromManySidesAllArrive() async throws {
         let agent = try await self.bench.agent()
         await withTaskGroup(of: Void.self) { group in

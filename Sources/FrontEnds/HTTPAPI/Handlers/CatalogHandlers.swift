@@ -165,7 +165,10 @@ enum CatalogHandlers {
 
     /// This must work without a leader, because health probes use it.
     static func datacenters(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        .json(request) { $0.strings([api.cluster.identity.datacenter] + api.cluster.otherDatacenters) }
+        let response: APIResponse = .json(request) {
+            $0.strings([api.cluster.identity.datacenter] + api.cluster.otherDatacenters)
+        }
+        return request.query.has("cached") ? response.with("Age", "0").with("X-Cache", "HIT") : response
     }
 
     static func nodes(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

@@ -9,7 +9,7 @@ public enum FrequentRoutes {
     private static let keys: [Route] = [
         Route(
             .get, "/v1/kv/*", KVHandlers.get, of: .key, needs: .byContent, body: .value, stream: .keys,
-            traits: .keepsPath, view: ViewTopic.keys, onLoop: KVHandlers.get),
+            traits: [.keepsPath, .repeatsBodies], view: ViewTopic.keys, onLoop: KVHandlers.get),
         Route(
             .put, "/v1/kv/*", KVHandlers.put, of: .key, needs: .byContent, body: .value, retry: .numbered,
             traits: .keepsPath, onLoop: KVHandlers.put),

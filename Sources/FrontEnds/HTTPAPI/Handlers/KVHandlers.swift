@@ -27,7 +27,7 @@ enum KVHandlers {
                 spelling?.list(registry.kvEntries(prefix:), name: { $0.key }) ?? registry.kvEntries(prefix: key)
             }
             return try await api.read(request, query) { entries, mark in
-                api.response(to: request, ofAtLeast: entries.reduce(0) { $0 + $1.value.count * 4 / 3 }) {
+                api.response(to: request, with: entries, mark) {
                     self.reply(request, entries, mark)
                 }
             }
@@ -35,14 +35,14 @@ enum KVHandlers {
         let asked = try self.admitRead(of: key, api, request).index
         if let clean = spelling?.clean {
             let query: (Registry) -> Answer<KVEntry?> = { $0.kvEntry(key).or($0.kvEntry(clean)) { $0 == nil } }
-            return try await api.read(request, query) { self.reply(request, $0, $1) }
+            return try await api.read(request, query) { self.reply(api, request, $0, $1) }
         }
         let quick: QuickAnswer = { view in
             let answer = view.reading { $0.kvEntry(key) }
             if answer.index <= asked || answer.value?.value.count ?? 0 > Self.largestOnLoop { return nil }
             return self.reply(request, answer.value, ReadHeaders(view, index: answer.index))
         }
-        return try await api.read(request, quick: quick, { $0.kvEntry(key) }) { self.reply(request, $0, $1) }
+        return try await api.read(request, quick: quick, { $0.kvEntry(key) }) { self.reply(api, request, $0, $1) }
     }
 
     /// The name that is read first, and both names if there are two. A name that the caller may not read is left out.
@@ -73,9 +73,7 @@ enum KVHandlers {
                     return reply(self.reply(request, answer.value, mark))
                 }
                 Task(executorPreference: api.executor(for: request)) { [entry = answer.value] in
-                    let response: APIResponse = api.response(to: request, ofAtLeast: size) {
-                        self.reply(request, entry, mark)
-                    }
+                    let response: APIResponse = api.reserving(self.reply(api, request, entry, mark), of: request)
                     loop.execute { reply(response) }
                 }
             case .failure(let error): reply(APIError(error).response)
@@ -91,6 +89,13 @@ enum KVHandlers {
         if key.isEmpty { throw .missingKey }
         try request.require(.init(.read, .key, .named(key)))
         return try ReadOptions(request.query, api.settings)
+    }
+
+    private static func reply(_ api: HTTPAPI, _ request: APIRequest, _ entry: KVEntry?, _ mark: ReadHeaders)
+        -> APIResponse
+    {
+        guard let entry, entry.value.count > Self.largestOnLoop else { return self.reply(request, entry, mark) }
+        return api.response(to: request, with: [entry], mark) { self.reply(request, entry, mark) }
     }
 
     private static func reply(_ request: APIRequest, _ entry: KVEntry?, _ mark: ReadHeaders) -> APIResponse {

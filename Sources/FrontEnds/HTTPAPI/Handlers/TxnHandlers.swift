@@ -20,7 +20,11 @@ enum TxnHandlers {
             let view = try await api.view(options.consistency)
             let mark = ReadHeaders(index: nil, knownLeader: view.knownLeader, lastContact: view.lastContact)
             let errors = decoder.errors + self.forbidden(txn, view.registry, request)
-            if errors.isEmpty { api.note(AccessNeeds.of(txn, in: view.registry), request) }
+            if errors.isEmpty {
+                api.note(AccessNeeds.of(txn, in: view.registry), request)
+            } else {
+                api.giveBackRates(of: request, isWrite: decoder.hasWrites)
+            }
             let result =
                 errors.isEmpty ? view.registry.query(txn) { $0.isVisible(to: request.caller) } : self.refusal(errors)
             return self.reply(api, request, result, view.registry, mark)

@@ -7,12 +7,11 @@ import Threads
 
 // The configured rate limits. A request counts once, however often it passes the pipeline.
 extension HTTPAPI {
-    /// For a request that a server answers. A client agent calls this before it forwards one.
     /// - Parameter isWrite: nil if the route decides. Only its handler knows whether a transaction writes.
-    /// - Parameter isFar: true if it counts for the reads and writes of another datacenter.
-    func checkRates(_ request: APIRequest, isWrite: Bool? = nil, isFar: Bool = false) throws(APIError) {
+    func checkRates(_ request: APIRequest, isWrite: Bool? = nil) throws(APIError) {
         guard self.rateLimiter.isOn, let route = request.route, !route.isLocal, !route.isVital,
-            route.subject != .operator, route.body != .transaction || isWrite != nil || self.forwarder != nil,
+            route.subject != .operator, route.body != .transaction || isWrite != nil || !request.isHandledHere,
+            request.plan.countsForRates(atServer: self.forwarder == nil),
             !request.received.isRated.exchange(true, ordering: .relaxed)
         else { return }
         if !request.isFromAgent, self.isRefused(request, by: .rpc) {
@@ -20,7 +19,8 @@ extension HTTPAPI {
             refusal.isNotPlaced = true
             throw refusal
         }
-        if isFar { return request.received.isRated.store(false, ordering: .relaxed) }
+        // The other datacenter counts its own reads and writes.
+        if request.plan == .datacenter { return request.received.isRated.store(false, ordering: .relaxed) }
         let kind: RateLimiter.Kind = isWrite ?? request.mayChange ? .write : .read
         if self.forwarder == nil, self.isRefused(request, by: kind) {
             throw APIError(ClusterError.overloaded(leaderOnly: kind == .write))
@@ -28,9 +28,9 @@ extension HTTPAPI {
     }
 
     /// Many routes check permissions only in their handlers. A caller that is refused there has not used the rates of others.
-    func giveBackRates(of request: APIRequest) {
+    func giveBackRates(of request: APIRequest, isWrite: Bool? = nil) {
         guard request.received.isRated.exchange(false, ordering: .relaxed), self.forwarder == nil else { return }
-        self.rateLimiter.giveBack(request.mayChange ? .write : .read)
+        self.rateLimiter.giveBack(isWrite ?? request.mayChange ? .write : .read)
     }
 
     private func isRefused(_ request: APIRequest, by kind: RateLimiter.Kind) -> Bool {

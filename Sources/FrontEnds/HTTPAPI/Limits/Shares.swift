@@ -1,5 +1,6 @@
 import ClusterAPI
 import Fairness
+import Forwarding
 import Logging
 import NIOCore
 import NIOHTTP1
@@ -29,6 +30,18 @@ extension HTTPAPI {
             Account(owner, credential, address: String(address.prefix(64)), node: node), route: number,
             named: match.route?.name ?? "other paths", isVital: match.route?.isVital ?? false,
             at: self.surroundings.now())
+    }
+
+    /// Runs the handler with `Owner.current`.
+    static func namingOwner(_ handler: @escaping Route.Handler) -> Route.Handler {
+        { api, request throws(APIError) in
+            let result: Result<APIResponse, APIError> = await Owner.$current.withValue(request.owner) {
+                do throws(APIError) { return .success(try await handler(api, request)) } catch {
+                    return .failure(error)
+                }
+            }
+            return try result.get()
+        }
     }
 
     /// For a connection, which has no `APIRequest`.
@@ -72,6 +85,7 @@ extension HTTPAPI {
     func refusal(of lane: Lane, by limit: Account.Limit) -> APIError {
         self.noteRefusal(of: lane, by: limit)
         var error = APIError(ClusterError.overloaded(leaderOnly: false))
+        error.lacksMemory = limit == .responseBytes
         if limit != .waits { error.text += ": this caller has used up its share of \(limit.rawValue)" }
         return error
     }
@@ -83,7 +97,7 @@ extension HTTPAPI {
         if !lane.account.address.isEmpty { facts["client"] = "\(lane.account.address)" }
         if !lane.account.node.isEmpty { facts["agent"] = "\(lane.account.node)" }
         self.logger.warning(
-            "refusing requests of a caller that has reached a limit: serai top names it", metadata: facts)
+            "delaying or refusing requests of a caller that has reached a limit: serai top names it", metadata: facts)
     }
 
     /// What a request holds until it is answered. A connection counts its own large requests while it reads them.

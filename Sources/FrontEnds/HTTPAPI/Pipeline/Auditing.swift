@@ -45,7 +45,7 @@ extension HTTPAPI {
             reply(error.response)
             return true
         case .success(let audited):
-            let isAnswered = self.respondUnaudited(to: request, loop) { response in
+            let isAnswered = self.respondUnaudited(to: &request, loop) { response in
                 audited.end(response) { response in loop.run { reply(response) } }
             }
             if !isAnswered { audited.withdraw() }

@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import Forwarding
 import JSON
 import NIOCore
 import Protocol
@@ -41,18 +42,18 @@ extension HTTPAPI {
     }
 
     /// The other datacenter checks the rights.
-    func answer(_ request: APIRequest, in datacenter: String) async throws(APIError) -> APIResponse {
+    func answerInOtherDatacenter(_ request: APIRequest) async throws(APIError) -> APIResponse {
+        // A server that has just started knows its links only with its state.
         let state: ReadView = try await self.view(.stale)
-        guard !request.received.agent.isLink, let link = self.datacenters?.forwarder(to: datacenter) else {
-            if let route = request.route, self.otherDatacenter(of: request, route) == nil {
-                return try await self.answerByRoute(request)
-            }
+        guard let route = request.route, let name = self.otherDatacenter(of: request, route) else {
+            return try await self.answerByRoute(request)
+        }
+        guard !request.received.agent.isLink, let link = self.datacenters?.forwarder(to: name) else {
             var error = APIError(500, "No path to datacenter")
             // The link may have ended since an earlier attempt of this write.
             error.isNotPlaced = self.datacenters != nil
-            throw request.route?.isMarkedRead == true ? error.marked : error
+            throw route.isMarkedRead ? error.marked : error
         }
-        try self.checkRates(request, isWrite: request.mayChange, isFar: true)
         return try await self.send(request, over: link, state)
     }
 
@@ -77,10 +78,9 @@ extension HTTPAPI {
         // The other side counts wrong tokens by address.
         let client: String =
             request.client.address.isEmpty ? self.cluster.identity.advertiseAddress : request.client.address
-        let caller: [PeerHeader] = [
-            PeerHeader(FarRequest.tokenHeader, token), PeerHeader(ForwardedHeader.client, client),
-        ]
-        return try await self.forward(sent, by: FarRequest(link, caller: caller, timeLimit: request.timeLimit))
+        let node: String = request.origin ?? self.cluster.identity.nodeName
+        return try await self.forward(
+            sent, by: FarRequest(link, token: token, client: client, node: node, timeLimit: request.timeLimit))
     }
 
     /// Answers a request that a server of another datacenter has forwarded.
@@ -88,11 +88,7 @@ extension HTTPAPI {
         to peer: PeerHTTPRequest, within milliseconds: UInt32, fromDatacenter name: String
     ) async -> PeerHTTPResponse {
         let origin: String = DatacenterStatus.nodeName(of: name)
-        var peer: PeerHTTPRequest = peer
-        // The other headers speak of nodes, histories and audit files that are not this cluster's.
-        peer.headers.removeAll { !FarRequest.headers.contains($0.name) }
-        peer.headers.append(PeerHeader(ForwardedHeader.origin, origin))
-        if milliseconds > 0 { peer.headers.append(PeerHeader(ForwardedHeader.timeLimit, String(milliseconds))) }
+        let peer: PeerHTTPRequest = FarRequest.received(peer, from: origin, within: milliseconds)
         return await self.respond(to: peer, origin: origin, isLink: true)
     }
 
@@ -118,33 +114,4 @@ public protocol LinkedRelay: Relay {
 extension APIRequest {
     /// True if a server of another datacenter asks for itself. A client's request always has an address.
     public var isOwnCallOfLink: Bool { self.received.agent.isLink && self.client.address.isEmpty }
-}
-
-/// Gives a request the token that may leave this datacenter, and no more time than its agent waits.
-private final class FarRequest: HTTPForwarder {
-    static let tokenHeader: String = "X-Consul-Token"
-    static let headers: [String] = [
-        FarRequest.tokenHeader, "Accept", "X-Forwarded-For", ForwardedHeader.client, ForwardedHeader.parts,
-        ForwardedHeader.translates,
-    ]
-
-    private let link: any HTTPForwarder
-    private let caller: [PeerHeader]
-    private let timeLimit: Nanoseconds?
-
-    init(_ link: any HTTPForwarder, caller: [PeerHeader], timeLimit: Nanoseconds?) {
-        (self.link, self.caller, self.timeLimit) = (link, caller, timeLimit)
-    }
-
-    func forward(
-        _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds
-    ) async throws(ClusterError) -> PeerHTTPResponse {
-        var request: PeerHTTPRequest = request
-        // The request for a further part has no header, and is never refused for lack of room.
-        if !request.headers.isEmpty {
-            request.headers =
-                request.headers.filter { old in !self.caller.contains { $0.name == old.name } } + self.caller
-        }
-        return try await self.link.forward(request, retry: retry, timeout: min(timeout, self.timeLimit ?? timeout))
-    }
 }

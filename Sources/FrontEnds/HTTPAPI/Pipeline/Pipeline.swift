@@ -6,7 +6,7 @@ import Units
 //
 // 1. `respond`: the audit file.
 // 2. `respondUnaudited`: `?stream`.
-// 3. `dispatch`: the path, the method, the client, the parameters, who answers, the right, and the rate limits.
+// 3. `dispatch`: the path, the method, the client, the parameters, the `RequestPlan`, the permission, and the rate limits.
 // 4. `handle`: the handler, whose waits end with the token.
 // 5. `note`: the metrics, and the caller's account.
 //
@@ -19,13 +19,16 @@ extension HTTPAPI {
     }
 
     func respondUnaudited(to request: APIRequest) async -> APIResponse {
-        let response: APIResponse
+        var response: APIResponse
         do throws(APIError) {
             // A client agent keeps its client's stream open itself, and requests one list after another from the server.
             if !request.query.isEmpty, !request.isFromAgent, request.query.has("stream") {
                 return try await ChangeStream(self, request).response()
             }
             response = try await self.answerByRoute(request)
+            if !request.query.isEmpty, !request.isFromAgent, !request.query["sameness-group"].isEmpty {
+                response = response.warning("?sameness-group has no effect: it is a Consul Enterprise feature")
+            }
         } catch {
             response = error.response
         }
@@ -45,7 +48,7 @@ extension HTTPAPI {
                 request.identified = try await self.identify(request)
             } catch {
                 // It may be a local token of the other datacenter.
-                guard admitted.readsFarView, !admitted.readsPeer, error.status == 403 else { throw error }
+                guard admitted.plan == .datacenterView, error.status == 403 else { throw error }
                 if self.forwarder == nil,
                     try self.isLocalToken(self.usedToken(of: request), in: await self.view(.stale))
                 {
@@ -55,23 +58,15 @@ extension HTTPAPI {
             }
             return try await self.answerByRoute(request)
         // Only a server can park requests.
-        case .forward where request.phase.isOnLoop, .view where request.phase.isOnLoop,
-            .relay where request.phase.isOnLoop, .travel where request.phase.isOnLoop:
-            return APIResponse(result: .needsTask)
-        case .travel(let datacenter): return try await self.answer(admitted, in: datacenter)
-        case .relay: return try await self.answerByRelay(admitted)
-        case .forward(let forwarder): return try await self.forward(admitted, by: forwarder)
-        case .view(let route):
-            guard let found = await self.topicView(for: admitted, route) else {
-                return try await self.revalidate(admitted, route)
+        case .follow where request.phase.isOnLoop && !admitted.isHandledHere: return APIResponse(result: .needsTask)
+        case .follow(let route):
+            switch admitted.plan {
+            case .handler, .handlerAfterRelay: return try await self.handle(admitted, by: route)
+            case .relay: return try await self.answerByRelay(admitted)
+            case .server: return try await self.forward(admitted, by: self.serverLink)
+            case .datacenter: return try await self.answerInOtherDatacenter(admitted)
+            case .view, .datacenterView, .peerView: return try await self.answerFromView(admitted, route)
             }
-            if self.forwarder == nil { try self.checkRates(admitted) }
-            admitted.source = .view(found.topic, isCacheHit: found.view.wasThere)
-            if admitted.mergesDefaults {
-                return try await self.answerMerged(admitted, route, viewAge: found.view.view.lastContact)
-            }
-            return try await self.handle(admitted, by: route)
-        case .handle(let route): return try await self.handle(admitted, by: route)
         }
     }
 
@@ -80,18 +75,11 @@ extension HTTPAPI {
         case answer(APIResponse)
         /// The caller's rights are not known here yet.
         case identify
-        /// A client agent forwards the request.
-        case forward(any RequestForwarder)
-        /// A view answers, or else the request is forwarded. A server has views only of other places.
-        case view(Route)
-        /// A server asks its relay first.
-        case relay
-        /// A server forwards the request to this datacenter.
-        case travel(String)
-        case handle(Route)
+        /// The request is admitted, and its plan says who answers.
+        case follow(Route)
     }
 
-    /// All steps before the handler. None of them waits. The request gets its caller and its number.
+    /// All steps before the handler. None of them waits. The request gets its plan, its caller and its number.
     func dispatch(_ request: inout APIRequest) throws(APIError) -> Dispatch {
         if let refusal = self.refuseForbiddenPath(request) { return .answer(refusal) }
         if let page = try self.page(request) { return .answer(page) }
@@ -102,28 +90,37 @@ extension HTTPAPI {
         try request.readIdempotencyKey(for: route)
         try self.refuseUnavailable(route, request)
         try request.checkCacheControl(for: route)
-        if route.traits.contains(.acceptsPeer), !request.query.isEmpty, !request.query["peer"].isEmpty {
-            return try self.dispatchPeerRead(&request, route)
-        }
-        if self.hasFarView(for: request, route) {
-            request.homeCaller = .nobody
-            return try self.authorize(&request, to: route) ? .view(route) : .identify
-        }
-        if let forwarder = self.forwarder(for: route) {
-            // `?cached` must work without servers, also during a migration.
-            guard route.view != nil, request.asksForView, self.isThisDatacenter(request.query["dc"]),
-                !self.isRelayed(route) || request.query.has("cached")
-            else {
-                try self.checkRates(request)
-                return .forward(forwarder)
-            }
-            return try self.authorize(&request, to: route) ? .view(route) : .identify
-        }
-        if let datacenter = self.otherDatacenter(of: request, route) { return .travel(datacenter) }
-        if !request.hasPassedRelay, self.isRelayed(route) { return .relay }
-        guard try self.authorize(&request, to: route) else { return .identify }
+        request.plan = RequestPlan(self.facts(of: request, route))
+        if request.plan.authorizesHere, try !self.authorize(&request, to: route) { return .identify }
         try self.checkRates(request)
-        return .handle(route)
+        return .follow(route)
+    }
+
+    func facts(of request: APIRequest, _ route: Route) -> RequestPlan.Facts {
+        var facts: RequestPlan.Facts = .init()
+        facts.needsServer = self.forwarder(for: route) != nil
+        if request.plan == .relay || request.plan == .handlerAfterRelay {
+            facts.relay = .passed
+        } else if self.isRelayed(route) {
+            facts.relay = .ahead
+        }
+        if !facts.needsServer, self.otherDatacenter(of: request, route) != nil { facts.datacenter = .other }
+        if request.query.isEmpty { return facts }
+        if self.hasFarView(for: request, route) {
+            facts.datacenter = .followed
+        } else if facts.needsServer, !self.isThisDatacenter(request.query["dc"]) {
+            facts.datacenter = .other
+        }
+        if route.traits.contains(.acceptsPeer), case let name = request.query["peer"], !name.isEmpty {
+            facts.peer = self.cluster.peerNames.contains(name.lowercased()) ? .known : .unknown
+        }
+        guard facts.needsServer else { return facts }
+        // The lists of the web interface need all rows of a peer, and only servers have those.
+        let isPeer: Bool = facts.peer != .absent
+        facts.acceptsView =
+            (route.view != nil || isPeer && route.audit != .internalCall) && request.asksForView(isFar: isPeer)
+        facts.isCached = facts.relay == .ahead && request.query.has("cached")
+        return facts
     }
 
     private func page(_ request: APIRequest) throws(APIError) -> APIResponse? {

@@ -16,8 +16,6 @@ extension HTTPAPI {
 
     func answerByRelay(_ request: APIRequest) async throws(APIError) -> APIResponse {
         if let response = try await self.relay?.answer(request, self) { return response }
-        var request: APIRequest = request
-        request.hasPassedRelay = true
         return try await self.answerByRoute(request)
     }
 

@@ -1,4 +1,5 @@
 import ClusterAPI
+import Forwarding
 import NIOCore
 import Registry
 import Units

@@ -1,6 +1,7 @@
 import AccessPolicy
 import Authentication
 import ClusterAPI
+import Forwarding
 import NIOCore
 import Units
 
@@ -27,7 +28,10 @@ extension HTTPAPI {
         }
         if let result { return self.endingWithToken(try result.get(), request, route) }
         if Task.isCancelled { throw .clientGone }
-        return try await self.answerByRoute(try request.withoutWait())
+        var again: APIRequest = try request.withoutWait()
+        // The other datacenter may still have a token that has just ended here.
+        if request.plan == .datacenterView { again.identified = try await self.identify(again) }
+        return try await self.answerByRoute(again)
     }
 
     /// Nil if no token can end for this request.
@@ -89,7 +93,8 @@ extension APIRequest {
         var request = try self.asking(with: self.query.parameters.filter { !Self.waitParameters.contains($0.name) })
         if request.phase.allowsParking { request.phase = .parkable }
         request.source = .server
-        (request.caller, request.homeCaller, request.readsPeer) = (.nobody, nil, false)
+        (request.caller, request.homeCaller) = (.nobody, nil)
+        if request.readsFarView { request.plan = .handler }
         return request
     }
 

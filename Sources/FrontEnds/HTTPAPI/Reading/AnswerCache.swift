@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import Forwarding
 import NIOCore
 import Registry
 import Synchronization
@@ -20,7 +21,7 @@ final class AnswerCache: Sendable {
     private struct Entry {
         var index: UInt64
         /// See `ReadHeaders`.
-        var farRows: UInt64
+        var rowsHash: UInt64
         var outputs: Outputs
         /// Nil when the body was too large for the cache.
         var body: CachedBody?
@@ -68,11 +69,11 @@ final class AnswerCache: Sendable {
     }
 
     /// - Parameter outputs: the current version and time.
-    func body(_ key: [UInt8], index: UInt64, farRows: UInt64, _ outputs: Outputs) -> (
+    func body(_ key: [UInt8], index: UInt64, rowsHash: UInt64, _ outputs: Outputs) -> (
         body: CachedBody, isFiltered: Bool
     )? {
         self.state.withLock { state in
-            guard let entry = state.entries.value(for: key), entry.index == index, entry.farRows == farRows,
+            guard let entry = state.entries.value(for: key), entry.index == index, entry.rowsHash == rowsHash,
                 entry.outputs.version == outputs.version || outputs.time.since(entry.outputs.time) < Self.outputsAge
             else { return nil }
             return entry.body.map { ($0, entry.isFiltered) }
@@ -103,7 +104,7 @@ final class AnswerCache: Sendable {
         // One very large body would displace all others.
         let cached = body.readableBytes <= self.limit / 8 ? CachedBody(Self.fitted(body)) : nil
         let entry = Entry(
-            index: cached == nil ? .max : index, farRows: mark.farRows, outputs: outputs, body: cached,
+            index: cached == nil ? .max : index, rowsHash: mark.rowsHash, outputs: outputs, body: cached,
             size: body.readableBytes,
             headerRules: headerRules, isFiltered: mark.isFiltered)
         let bytes: Int = (cached == nil ? 0 : body.readableBytes) + key.count + 256
@@ -138,6 +139,12 @@ extension APIRequest {
         if self.received.isAlwaysPretty { key?.insert(.max, at: 0) }
         if caller.seesCatalog { return key }
         return key.map { [UInt8.max - 1] + caller.catalogRights + $0 }
+    }
+
+    /// The key in `ReceivedBodies`. Nil if the server would not name the body.
+    var keyOfReceivedBody: [UInt8]? {
+        guard self.has(.answersFromCache) || self.has(.repeatsBodies) else { return nil }
+        return self.cacheKeyOfTarget ?? Array(self.target.utf8)
     }
 
     private var cacheKeyOfTarget: [UInt8]? {
@@ -197,7 +204,8 @@ extension HTTPAPI {
         guard index > options.index else { return nil }
         var mark: ReadHeaders = self.mark(headerRules, request, options, view, index)
         guard
-            let found = self.answerCache.body(key, index: index, farRows: mark.farRows, self.outputs(for: headerRules))
+            let found = self.answerCache.body(
+                key, index: index, rowsHash: mark.rowsHash, self.outputs(for: headerRules))
         else { return nil }
         mark.isFiltered = found.isFiltered
         return APIResponse(cached: found.body, mark: mark)
@@ -213,6 +221,34 @@ extension HTTPAPI {
         _ index: UInt64
     ) -> ReadHeaders {
         headerRules.isCatalog ? self.catalogMark(request, options, view, index: index) : ReadHeaders(view, index: index)
+    }
+
+    /// The response with these keys, which the caller may read. Large ones are encoded and compressed once for all their readers.
+    func response(
+        to request: APIRequest, with entries: [KVEntry], _ mark: ReadHeaders, _ make: () -> APIResponse
+    ) -> APIResponse {
+        let size: Int = entries.reduce(0) { $0 + $1.key.count + $1.value.count * 4 / 3 }
+        guard size > 32 << 10, let target: [UInt8] = request.cacheKey(for: .everybody) else {
+            return self.response(to: request, ofAtLeast: size, make)
+        }
+        var hasher = Hasher()
+        for entry in entries {
+            hasher.combine(entry.key)
+            hasher.combine(entry.modifyIndex)
+        }
+        var rows: ReadHeaders = mark
+        rows.rowsHash = UInt64(truncatingIfNeeded: hasher.finalize())
+        // The first byte hides the body from the fast path, which does not look at the permissions for keys.
+        let (key, outputs): ([UInt8], AnswerCache.Outputs) = ([.max - 2] + target, .init(version: 0, time: .start))
+        if let found = self.answerCache.body(key, index: 0, rowsHash: rows.rowsHash, outputs) {
+            return APIResponse(cached: found.body, mark: mark)
+        }
+        var response: APIResponse = self.response(to: request, ofAtLeast: size, make)
+        guard response.status == 200, case .json = response.content else { return response }
+        let rules = AnswerCache.HeaderRules(isCatalog: false, showsOutputs: false, index: { _ in 0 }, isPartial: true)
+        response.cached = self.answerCache.store(
+            response.body, as: key, index: 0, outputs, rules, mark: rows, began: request.began)
+        return response
     }
 
     /// Like `read`, but with a cache for lists that are requested often.
@@ -244,7 +280,7 @@ extension HTTPAPI {
             let shown = self.outputs(for: headerRules)
             // Nothing has changed while the request waited.
             if let index = mark.index,
-                let found = self.answerCache.body(key, index: index, farRows: mark.farRows, shown)
+                let found = self.answerCache.body(key, index: index, rowsHash: mark.rowsHash, shown)
             {
                 return APIResponse(cached: found.body, mark: mark)
             }

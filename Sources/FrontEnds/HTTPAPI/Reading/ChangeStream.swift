@@ -1,5 +1,6 @@
 import ClusterAPI
 import Fairness
+import Forwarding
 import NIOCore
 import Threads
 import Units

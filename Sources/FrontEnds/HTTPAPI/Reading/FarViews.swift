@@ -1,14 +1,13 @@
 import AccessPolicy
 import ClusterAPI
+import Forwarding
 import Registry
 import Units
 
 // Reads with `?dc` that a view answers. This datacenter checks the rights for them.
 
 extension APIRequest {
-    var readsFarView: Bool { self.homeCaller != nil }
-
-    /// The place of that view.
+    /// The place of the view.
     var place: String { self.readsPeer ? Place.of(peer: self.peer) : self.query["dc"] }
 
     mutating func takeFarRights() {
@@ -32,7 +31,9 @@ extension HTTPAPI {
 
     /// An agent asks its server, and a server asks the other datacenter.
     func askInPlaceOfView(_ request: APIRequest) async throws(APIError) -> APIResponse {
+        var request: APIRequest = request
         if let forwarder = self.forwarder {
+            request.plan = .server
             try self.checkRates(request)
             return try await self.forward(request, by: forwarder)
         }
@@ -41,16 +42,17 @@ extension HTTPAPI {
         // A local token would arrive as anonymous, and get an empty list.
         guard request.readsFarView, let route = request.route, let topic = route.view?(request),
             server.currentView?.reading({ $0.accessToken(request.caller.accessor).value?.isLocal }) == true
-        else { return try await self.answer(request, in: name) }
-        try self.checkRates(request)
-        var request: APIRequest = request
+        else {
+            request.plan = .datacenter
+            try self.checkRates(request)
+            return try await self.answerInOtherDatacenter(request)
+        }
         do throws(ClusterError) {
             request.phase = .prefetched(try await server.catalog(of: name).confirmedView(of: topic))
         } catch {
             throw APIError(error)
         }
-        request.source = .view(topic.at(name), isCacheHit: false)
-        request.fetchesFarRows = true
+        request.source = .fetched
         return try await self.handle(request, by: route)
     }
 

@@ -7,7 +7,7 @@ import Units
 
 extension APIRequest {
     /// The peer whose rows answer; "" for none.
-    var peer: String { self.readsPeer ? self.query["peer"].lowercased() : "" }
+    public var peer: String { self.readsPeer ? self.query["peer"].lowercased() : "" }
 
     /// A read without a topic is about something that no peer exports. It finds nothing among the nodes.
     func peerTopic(of route: Route) -> ViewTopic { (route.view?(self) ?? ViewTopic.nodes).at(self.place) }
@@ -17,27 +17,8 @@ extension HTTPAPI {
     /// The state of an unknown peer.
     private static let noRows = ReadView(registry: Registry(), lastContact: .zero, knownLeader: true)
 
-    /// With `?dc`, the name is that of the other datacenter's peer.
-    func dispatchPeerRead(_ request: inout APIRequest, _ route: Route) throws(APIError) -> Dispatch {
-        if let forwarder = self.forwarder {
-            guard request.asksForView(isFar: true), self.isThisDatacenter(request.query["dc"]),
-                self.cluster.peerNames.contains(request.query["peer"].lowercased()), !self.isRelayed(route)
-            else {
-                try self.checkRates(request)
-                return .forward(forwarder)
-            }
-        } else if let datacenter = self.otherDatacenter(of: request, route) {
-            return .travel(datacenter)
-        } else if !request.hasPassedRelay, self.isRelayed(route) {
-            return .relay
-        }
-        (request.readsPeer, request.homeCaller) = (true, Caller.nobody)
-        return try self.authorize(&request, to: route) ? .view(route) : .identify
-    }
-
     /// At a server, for a read that has found no view that it accepts.
     func answerPeerRead(_ request: APIRequest, _ route: Route) async throws(APIError) -> APIResponse {
-        try self.checkRates(request)
         let topic: ViewTopic = request.peerTopic(of: route)
         if try await self.peerView(of: topic).isSilent(beyond: request.greatestAge) {
             throw APIError(
@@ -53,7 +34,11 @@ extension HTTPAPI {
         do throws(ClusterError) {
             return try await self.cluster.view(of: topic, timeout: self.settings.readTimeout).view
         } catch {
-            guard error.isNoPath || wasUnknown && error == .unreachablePeer else { throw APIError(error) }
+            guard error.isNoPath || wasUnknown && error == .unreachablePeer else {
+                var failure = APIError(error)
+                failure.hasLostView = self.forwarder != nil
+                throw failure
+            }
             return Self.noRows
         }
     }

@@ -7,6 +7,12 @@ public enum ReadSource: Sendable {
     case server
     /// The view of one topic, as a client agent keeps it. A cache hit is a view that existed before the request.
     case view(ViewTopic, isCacheHit: Bool)
+    /// No view of the other datacenter may answer, so each state is fetched from there.
+    case fetched
+
+    var isFetched: Bool {
+        if case .fetched = self { true } else { false }
+    }
 }
 
 /// How far a read has come, and how it may wait. The handler of a blocking query runs once in each phase:

@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import Forwarding
 import Registry
 import Threads
 import Units
@@ -83,7 +84,7 @@ extension HTTPAPI {
         var answer = try query(view.registry)
         if options.index > 0 && answer.index <= options.index {
             // Nothing tells of a new history in another datacenter, or of changes without a view.
-            let isBrief: Bool = request.fetchesFarRows || request.readsFarView && options.index > max(answer.index, 1)
+            let isBrief: Bool = request.source.isFetched || request.readsFarView && options.index > max(answer.index, 1)
             let longest: Nanoseconds = isBrief ? .seconds(1) : Nanoseconds(.max)
             var pause =
                 request.phase.wait
@@ -96,14 +97,13 @@ extension HTTPAPI {
                 let left = pause.deadline.since(self.surroundings.now())
                 if left == .zero || request.connection?.ending == .draining { break }
                 if self.isFromOtherHistory(request, isAhead: options.index > answer.index, pause) { break }
-                pause.seen = view.registry.appliedIndex
+                (pause.seen, pause.watch) = (view.registry.appliedIndex, answer.watch)
                 if request.phase.allowsParking, case .server = request.source {
-                    return APIResponse(result: .parked(try ParkedRead(self, request, pause, answer.watch, quick)))
+                    return APIResponse(result: .parked(try ParkedRead(self, request, pause, quick)))
                 }
                 // Each old state would keep its rows in memory for minutes.
-                let watch: [WatchKey] = answer.watch
                 _ = (consume view, consume answer)
-                try await self.waitForChange(of: watch, after: pause.seen, left, request)
+                try await self.waitForChange(of: pause.watch, after: pause.seen, left, request)
                 view = try await self.next(after: pause, request, options)
                 if let response = quick?(view) { return response }
                 request.received.budget?.renew()
@@ -135,8 +135,8 @@ extension HTTPAPI {
         var pause = BlockingWait(
             first: answer.index, began: self.surroundings.now(), time: self.time(of: options, request))
         if options.index > answer.index, self.isFromOtherHistory(request, isAhead: true, pause) { return .needsTask }
-        pause.seen = view.registry.appliedIndex
-        return .parked(try ParkedRead(self, request, pause, answer.watch, quick, unconfirmed: options))
+        (pause.seen, pause.watch) = (view.registry.appliedIndex, answer.watch)
+        return .parked(try ParkedRead(self, request, pause, quick, unconfirmed: options))
     }
 
     /// True if the client's index may be from an earlier history. It then gets the answer at once, and sees the new index.
@@ -164,6 +164,7 @@ extension HTTPAPI {
     private func next(
         after pause: BlockingWait, _ request: APIRequest, _ options: ReadOptions
     ) async throws(APIError) -> ReadView {
+        if case .server = request.source { try await self.waitForState(reaching: options.index, pause, request) }
         if case .server = request.source, self.surroundings.now() < pause.deadline,
             let newest = try self.server.currentView,
             newest.registry.appliedIndex > pause.seen
@@ -176,10 +177,31 @@ extension HTTPAPI {
         return try await self.view(request, options)
     }
 
+    /// No answer has a higher index than its state. So a wait for a higher one needs no query after each write.
+    private func waitForState(reaching index: UInt64, _ pause: BlockingWait, _ request: APIRequest)
+        async throws(APIError)
+    {
+        while let (applied, shown) = try self.server.currentView?.reading({ ($0.appliedIndex, $0.shownIndex) }),
+            index > shown, shown >= pause.first, applied >= pause.seen, request.connection?.ending == nil,
+            !self.isFromOtherHistory(request, isAhead: true, pause)
+        {
+            let left: Nanoseconds = pause.deadline.since(self.surroundings.now())
+            if left == .zero { return }
+            if index - shown < 100_000 {
+                try await self.waitForChange(of: pause.watch, after: applied, left, request)
+            } else {
+                // An entry takes more than 1 µs. No write touches the empty key, but a restore touches all.
+                let time: Nanoseconds = min(left, .milliseconds(min((index - shown) / 1000, 10_000)))
+                try await self.waitForChange(
+                    of: [WatchKey(table: .kv, key: ByteKey([]))], after: applied, time, request)
+            }
+        }
+    }
+
     private func view(_ request: APIRequest, _ options: ReadOptions) async throws(APIError) -> ReadView {
         switch request.source {
         // The age of an agent's view was checked when it was chosen.
-        case .view: return try await self.view(request, options.consistency)
+        case .view, .fetched: return try await self.view(request, options.consistency)
         case .server:
             let server = try self.server
             let found = await withCheckedContinuation { continuation in
@@ -211,13 +233,15 @@ extension HTTPAPI {
     ) -> ReadHeaders {
         var mark = ReadHeaders(view, index: index)
         mark.consistency = options.consistencyName
+        mark.namesBackend = options.index > 0 && request.route?.stream == .health
         if request.readsFarView {
             let hashes: StateHashes = view.reading { $0.hashes }
-            mark.farRows = UInt64(truncatingIfNeeded: hashes.nodes &+ hashes.services &+ hashes.checks)
+            mark.rowsHash = UInt64(truncatingIfNeeded: hashes.nodes &+ hashes.services &+ hashes.checks)
         }
         if request.query.has("cached"), acceptsCached || request.has(.acceptsCached) {
             switch request.source {
             case .server: mark.cache = .init(isHit: true, age: .zero)
+            case .fetched: mark.cache = .init(isHit: false, age: .zero)
             case .view(_, let isCacheHit): mark.cache = .init(isHit: isCacheHit, age: view.lastContact)
             }
         }
@@ -250,11 +274,11 @@ extension HTTPAPI {
     private func waitForChange(
         of watch: [WatchKey], after index: LogIndex, _ timeout: Nanoseconds, _ request: APIRequest
     ) async throws(APIError) {
-        let slot: Quota.Reservation = try self.startWaiting(request)
+        let slot: Quota.Reservation = try self.startWaiting(request, wasAdmitted: request.phase.wait != nil)
         defer { withExtendedLifetime(slot) {} }
         let change: @Sendable () async throws(ClusterError) -> Void
         switch request.source {
-        case .view where request.fetchesFarRows:
+        case .fetched:
             change = { [pause = self.surroundings.pause] () async throws(ClusterError) in _ = try? await pause(timeout)
             }
         case .view(let topic, _) where request.readsPeer:

@@ -85,9 +85,30 @@ extension APIRequest {
 }
 
 extension HTTPAPI {
+    /// For a request whose plan names a view. Without that view, the request costs more time, and gets no error.
+    func answerFromView(_ request: APIRequest, _ route: Route) async throws(APIError) -> APIResponse {
+        guard let found = await self.topicView(for: request, route) else {
+            return try await self.revalidate(request, route)
+        }
+        var request: APIRequest = request
+        request.source = .view(found.topic, isCacheHit: found.view.wasThere)
+        if request.mergesDefaults {
+            return try await self.answerMerged(request, route, viewAge: found.view.view.lastContact)
+        }
+        do throws(APIError) {
+            return try await self.handle(request, by: route)
+        } catch {
+            guard error.hasLostView, !Task.isCancelled else { throw error }
+            // The client has waited already. Its next request waits at the server.
+            return try await self.askInPlaceOfView(
+                request.asking(with: request.query.parameters.filter { $0.name != "index" }))
+        }
+    }
+
     /// The agent's view for this request. Nil if there is none or it is too old. Then a server must answer.
-    func topicView(for request: APIRequest, _ route: Route) async -> (topic: ViewTopic, view: TopicView)? {
+    private func topicView(for request: APIRequest, _ route: Route) async -> (topic: ViewTopic, view: TopicView)? {
         guard let topic = self.topic(for: request, route),
+            !request.isBlocking || self.cluster.hasRoomToWatch(topic),
             let found = try? await self.cluster.view(of: topic, timeout: self.settings.readTimeout),
             request.accepts(found)
         else { return nil }
@@ -95,7 +116,7 @@ extension HTTPAPI {
     }
 
     /// Asks a server in place of a view that is missing or too old. If that fails, `stale-if-error` may still allow the view.
-    func revalidate(
+    private func revalidate(
         _ request: APIRequest, _ route: Route
     ) async throws(APIError) -> APIResponse {
         guard let age = request.greatestAgeAfterError else { return try await self.askInPlaceOfView(request) }
@@ -142,14 +163,21 @@ extension HTTPAPI {
         switch request.source {
         case .server: return try await self.view(consistency)
         case .view(let topic, _) where request.readsPeer: return try await self.peerView(of: topic)
-        case .view(let topic, _):
+        case .fetched:
+            guard let topic: ViewTopic = request.route?.view?(request) else { throw APIError(ClusterError.noPath) }
+            let server: any ServerAPI = try self.server
             do throws(ClusterError) {
-                if request.fetchesFarRows, let name = topic.datacenter, let server = try? self.server {
-                    return try await server.catalog(of: name).confirmedView(of: topic.local)
-                }
-                return try await self.cluster.view(of: topic, timeout: self.settings.readTimeout).view
+                return try await server.catalog(of: request.place).confirmedView(of: topic)
             } catch {
                 throw APIError(error)
+            }
+        case .view(let topic, _):
+            do throws(ClusterError) {
+                return try await self.cluster.view(of: topic, timeout: self.settings.readTimeout).view
+            } catch {
+                var failure = APIError(error)
+                failure.hasLostView = true
+                throw failure
             }
         }
     }

@@ -130,6 +130,7 @@ public final class Route: Sendable {
     ) {
         self.method = method
         self.pattern = pattern
+        let handler: Handler = traits.contains(.asksProvider) ? HTTPAPI.namingOwner(handler) : handler
         self.handler = traits.contains(.sharedWrite) ? HTTPAPI.atPrimary(handler) : handler
         self.subject = subject
         self.needs = needs

@@ -32,15 +32,21 @@ final class ClientConnections: Sendable {
     private let limitOfAddress: Int
     private let counts: Mutex<Counts> = Mutex(Counts())
     private let warnings: Rarely = Rarely()
+    private let evictionWarnings = Rarely()
+    private let logger: Logger
+    let idle: IdleConnections
 
-    /// - Parameter limitOfAddress: 0 for no limit.
-    init(limit: Int, limitOfAddress: Int) { (self.limit, self.limitOfAddress) = (limit, limitOfAddress) }
+    init(_ settings: HTTPAPISettings, logger: Logger) {
+        (self.limit, self.limitOfAddress) = (settings.maximumConnections, settings.maximumConnectionsPerClient)
+        (self.idle, self.logger) = (IdleConnections(idleFor: settings.connectionLimits.evictable), logger)
+    }
 
     /// An admitted connection counts until it is closed. Unix sockets have no limit of their address.
-    func admit(_ channel: any Channel, logger: Logger) -> Refusal? {
+    func admit(_ channel: any Channel) -> Refusal? {
         let address: String = self.address(of: channel)
         let refusal: Refusal? =
-            FileReserve.httpClients.isReached ? .files : self.count(channel, of: address, upTo: self.limitOfAddress)
+            FileReserve.httpClients.isReached && !self.makeRoom()
+            ? .files : self.count(channel, of: address, upTo: self.limitOfAddress)
         if let refusal, self.warnings.isDue() {
             let why: String =
                 switch refusal {
@@ -48,7 +54,7 @@ final class ClientConnections: Sendable {
                 case .ofAll: "\(self.limit) are open. Look for a program that leaks connections"
                 case .files: FileReserve.advice
                 }
-            logger.warning("refusing new HTTP connections: \(why)")
+            self.logger.warning("refusing new HTTP connections: \(why)")
         }
         return refusal
     }
@@ -66,8 +72,8 @@ final class ClientConnections: Sendable {
     }
 
     private func count(_ channel: any Channel, of address: String, upTo most: Int) -> Refusal? {
+        if self.counts.withLock({ $0.all }) >= self.limit, !self.makeRoom() { return .ofAll }
         let refusal: Refusal? = self.counts.withLock { counts in
-            if counts.all >= self.limit { return .ofAll }
             if !address.isEmpty {
                 if counts.byAddress[address, default: 0] >= most { return .ofAddress }
                 counts.byAddress[address, default: 0] += 1
@@ -77,6 +83,15 @@ final class ClientConnections: Sendable {
         }
         if refusal == nil { channel.closeFuture.whenComplete { _ in self.release(address) } }
         return refusal
+    }
+
+    private func makeRoom() -> Bool {
+        self.idle.makeRoom { address in
+            guard self.evictionWarnings.isDue() else { return }
+            self.logger.warning(
+                "closing idle HTTP connections to make room: look for a program that leaks them, or raise LimitNOFILE",
+                metadata: ["client": "\(address)"])
+        }
     }
 
     private func release(_ address: String) {

@@ -1,16 +1,14 @@
 import ClusterAPI
 import Fairness
+import Forwarding
 import FoundationEssentials
 import NIOCore
 import Protocol
 import Threads
 import Units
 
-// Transfers complete requests and answers between client agents and servers.
+// Converts requests and responses to and from the messages between nodes. `Forwarding` has the state of that protocol.
 extension HTTPAPI {
-    /// The header with the name of the agent that forwarded a request. A session without a node belongs to that agent.
-    static let originHeader = "X-Serai-Agent"
-
     /// Answers a request that an agent forwarded, with the same routes. Cancelling the task ends everything that it waits for.
     /// - Parameter origin: the agent's node name from its certificate. Routes that concern only this process are then
     ///   refused. Nil for requests from within this process, whose header contains the node's name.
@@ -19,14 +17,8 @@ extension HTTPAPI {
     }
 
     func respond(to peer: PeerHTTPRequest, origin: String?, isLink: Bool) async -> PeerHTTPResponse {
-        if let origin, peer.method == HeldAnswers.keeping {
-            self.heldAnswers.keep(peer.target, for: origin)
-            return self.encode(fitting: APIResponse(status: 200, body: ByteBuffer()))
-        }
-        if let origin, peer.method == HeldAnswers.method || peer.method == HeldAnswers.dropping {
-            if peer.method == HeldAnswers.dropping { self.heldAnswers.drop(peer.target, for: origin) }
-            let part: ByteBuffer? = await self.heldAnswers.nextPart(of: peer.target, for: origin)
-            return self.encode(fitting: APIResponse(status: part == nil ? 404 : 200, body: part ?? ByteBuffer()))
+        if let origin, let part = await self.heldAnswers.answer(peer, from: origin) {
+            return self.encode(fitting: APIResponse(status: part.status, body: part.body))
         }
         switch self.request(peer, origin: origin, isLink: isLink) {
         case .failure(let error): return self.encode(fitting: error.response)
@@ -40,11 +32,8 @@ extension HTTPAPI {
 
     private func encode(_ response: APIResponse, to request: APIRequest, knownBody: String?) async -> PeerHTTPResponse {
         var response: APIResponse = self.describeRefusal(request, response)
-        if !request.isFromAgent { response.isNotPlaced = false }
-        if let knownBody, let cached = response.cached, cached.plain.readableBytes >= ReceivedBodies.shortest {
-            response.headers.append((ForwardedHeader.body, cached.tag))
-            if knownBody == cached.tag { response.body = ByteBuffer() }
-        }
+        if !request.isFromAgent { (response.isNotPlaced, response.lacksMemory) = (false, false) }
+        response.nameBody(known: knownBody, for: request)
         guard request.isFromAgent else { return self.encode(fitting: await response.collected()) }
         return await self.encode(collecting: response, for: request)
     }
@@ -55,12 +44,16 @@ extension HTTPAPI {
         _ reply: @escaping @Sendable (PeerHTTPResponse) -> Void
     ) -> Bool {
         guard self.routes.mayAnswerOnLoop(isGet: false, target: peer.target),
-            case .success(let request) = self.request(peer, origin: origin), request.isQuick,
+            case .success(var request) = self.request(peer, origin: origin), request.isQuick,
             // The server adds the header with an agent's proven id only on the general path. An agent's own must not count.
             request.originID.isEmpty, self.refuseTooLarge(request) == nil
         else { return false }
-        return self.respondOnLoop(to: request, loop) {
-            reply(self.encode(self.describeRefusal(request, $0), for: request))
+        return self.respondOnLoop(to: &request, loop) { [request, headers = peer.headers] in
+            var response: APIResponse = self.describeRefusal(request, $0)
+            if response.cached != nil {
+                response.nameBody(known: headers.last { $0.name == ForwardedHeader.body }?.value, for: request)
+            }
+            reply(self.encode(response, for: request))
         }
     }
 
@@ -73,17 +66,7 @@ extension HTTPAPI {
             return .failure(APIError(error == .path ? 400 : 500, ""))
         }
         let headers = RequestHeaders(peer.headers.lazy.map { (name: $0.name, value: $0.value) })
-        let named = peer.headers.first { equalsIgnoringCase($0.name.utf8, Self.originHeader.utf8) }?.value
-        var agent = ForwardingAgent(node: origin ?? named, isAgent: origin != nil, isLink: isLink)
-        if agent.isAgent {
-            agent.isOwnCall = named == nil
-            agent.id = peer.last(ForwardedHeader.agentID) ?? ""
-            agent.takesParts = peer.headers.last { $0.name == ForwardedHeader.parts } != nil
-            agent.translates = peer.method == "GET" && peer.last(ForwardedHeader.translates) != nil
-            agent.isAudited = peer.last(ForwardedHeader.audit) != nil
-            agent.hasNewHistory = !target.query.isEmpty && peer.last(ForwardedHeader.newHistory) != nil
-        }
-        agent.timeLimit = peer.last(ForwardedHeader.timeLimit).flatMap { UInt32($0) }.map { .milliseconds(UInt64($0)) }
+        let agent = ForwardingAgent(of: peer, origin: origin, isLink: isLink, hasQuery: !target.query.isEmpty)
         let token = headers.token(unlessIn: target.query)
         let received: ReceivedRequest
         do throws(APIError) {
@@ -144,7 +127,8 @@ extension HTTPAPI {
 
     private func hold(_ response: APIResponse, for request: APIRequest) -> PeerHTTPResponse {
         let id: String = randomUUID(self.surroundings)
-        self.heldAnswers.hold(response, as: id, for: request.origin ?? "", isLeased: request.received.agent.takesParts)
+        self.heldAnswers.hold(
+            response.body, then: response.stream, response.reservation, as: id, for: request.received.agent)
         var notice: APIResponse = response
         (notice.status, notice.stream) = (413, nil)
         notice.body = ByteBuffer(
@@ -165,6 +149,7 @@ extension HTTPAPI {
             peer.headers.append(header)
         }
         if response.isNotPlaced { peer.headers.append(.init(ForwardedHeader.notPlaced, "true")) }
+        if response.lacksMemory { peer.headers.append(.init(ForwardedHeader.lacksMemory, "true")) }
         if let audited = response.audited { peer.headers.append(.init(ForwardedHeader.audit, audited.text)) }
         return peer
     }
@@ -174,7 +159,7 @@ extension HTTPAPI {
         peer.method = request.method.name
         peer.target = request.target
         peer.body = body.withUnsafeReadableBytes { Data(copying: $0) }
-        peer.headers = [PeerHeader(Self.originHeader, self.cluster.identity.nodeName)]
+        peer.headers = [PeerHeader(ForwardedHeader.origin, self.cluster.identity.nodeName)]
         let token = self.usedToken(of: request)
         if !token.isEmpty { peer.headers.append(.init("X-Consul-Token", token)) }
         let isNeeded =
@@ -206,9 +191,28 @@ extension HTTPAPI {
     ) {
         let peer = self.passedOn(request, body: request.body)
         request.auditNote?.begin()
+        let received: ReceivedRequest = request.received
         forwarder.forward(peer, retry: self.retry(of: request), timeout: self.forwardMargin) { result in
-            loop.run { reply(result.mapError { APIError($0) }.response { self.decode($0) }) }
+            loop.run {
+                switch result {
+                case .success(let answer):
+                    var response: APIResponse = self.decode(answer)
+                    self.shareBody(of: &response, received)
+                    reply(response)
+                case .failure(let error):
+                    reply(self.failure(error, ofCallUntil: received.began + self.forwardMargin).response)
+                }
+            }
         }
+    }
+
+    /// For a body that its server has not named. Many clients may have asked for it at once.
+    private func shareBody(of response: inout APIResponse, _ received: ReceivedRequest) {
+        guard response.body.readableBytes > 32 << 10,
+            let key = APIRequest(received, body: ByteBuffer()).keyOfReceivedBody,
+            let shared: CachedBody = self.receivedBodies.share(response.body, tag: nil, for: key)
+        else { return }
+        (response.cached, response.body) = (shared, shared.plain)
     }
 
     /// A question to other servers, with the rights of the caller.
@@ -236,9 +240,10 @@ extension HTTPAPI {
         if request.connection != nil || request.received.agent.takesParts, request.route?.isVital == false {
             peer.headers.append(PeerHeader(ForwardedHeader.parts, ""))
         }
-        // The target of a blocking query is new each time.
-        let mayRecur: Bool = (request.has(.answersFromCache) || request.has(.repeatsBodies)) && !request.isBlocking
-        let offered: CachedBody? = mayRecur ? self.receivedBodies.offer(in: &peer) : nil
+        let key: [UInt8]? = request.keyOfReceivedBody
+        // A request that waits would keep an old body in memory.
+        let offered: CachedBody? = request.isBlocking ? nil : key.flatMap { self.receivedBodies.body(for: $0) }
+        if key != nil { peer.headers.append(PeerHeader(ForwardedHeader.body, offered?.tag ?? "")) }
         let (timeout, retry) = (try self.forwardTimeout(request), self.retry(of: request))
         request.auditNote?.begin()
         let send: @Sendable (Nanoseconds) async -> Result<PeerHTTPResponse, ClusterError> = { [peer] timeout in
@@ -265,12 +270,23 @@ extension HTTPAPI {
         switch result {
         case .success(let answer):
             var response: APIResponse = self.decode(answer, from: forwarder)
-            if let tag = answer.headers.last(where: { $0.name == ForwardedHeader.body })?.value {
-                self.receivedBodies.complete(&response, tag: tag, offered: offered, target: peer.target)
+            if let key, let tag = answer.headers.last(where: { $0.name == ForwardedHeader.body })?.value {
+                response.cached =
+                    offered?.tag == tag ? offered : self.receivedBodies.share(response.body, tag: tag, for: key)
+                if let shared: CachedBody = response.cached { response.body = shared.plain }
+            } else {
+                self.shareBody(of: &response, request.received)
             }
             return response
-        case .failure(let error): throw APIError(error)
+        case .failure(let error): throw self.failure(error, ofCallUntil: request.began + timeout)
         }
+    }
+
+    /// The connection to the server has queues of its own. A call that has timed out is not worth a repetition.
+    private func failure(_ error: ClusterError, ofCallUntil deadline: Instant) -> APIError {
+        var failure = APIError(error)
+        failure.lacksMemory = error == .overloaded(leaderOnly: false) && self.surroundings.now() < deadline
+        return failure
     }
 
     private func collect(_ stream: BodyStream, in lane: Lane) async throws(APIError) -> (ByteBuffer, Quota.Reservation?)
@@ -326,6 +342,7 @@ extension HTTPAPI {
                     of: String(header.value.dropFirst(4)), at: forwarder, timeout: self.forwardMargin)
                 response.stream = BodyStream { try await parts.next() }
             case ForwardedHeader.notPlaced: response.isNotPlaced = true
+            case ForwardedHeader.lacksMemory: response.lacksMemory = true
             case ForwardedHeader.audit: response.audited = AuditedChange(text: header.value)
             case "Content-Type": response.content = .forwarded(header.value)
             default: response.headers.append((header.name, header.value))
@@ -335,20 +352,14 @@ extension HTTPAPI {
     }
 }
 
-extension BodyStream {
-    /// Creates a stream from a body that is already in memory.
-    public init(whole buffer: ByteBuffer) {
-        let once = OneBuffer(buffer)
-        self.init { await once.take() }
-    }
-
-    private actor OneBuffer {
-        private var buffer: ByteBuffer?
-        init(_ buffer: ByteBuffer) { self.buffer = buffer }
-        func take() -> ByteBuffer? {
-            defer { self.buffer = nil }
-            return self.buffer
-        }
+extension APIResponse {
+    /// Adds the tag of a cached body, and leaves the body out if the agent has it.
+    /// - Parameter known: nil if the agent keeps no bodies for this request. It then gets long lists of keys in parts.
+    fileprivate mutating func nameBody(known: String?, for request: APIRequest) {
+        if known == nil, request.route?.subject == .key { self.cached = nil }
+        guard let known, let cached, cached.plain.readableBytes >= ReceivedBodies.shortest else { return }
+        self.headers.append((ForwardedHeader.body, cached.tag))
+        if known == cached.tag { self.body = ByteBuffer() }
     }
 }
 
@@ -356,11 +367,5 @@ extension ByteBuffer {
     /// The initializer for all sequences would copy byte by byte.
     fileprivate init(_ data: Data) {
         self = data.isEmpty ? ByteBuffer() : data.withUnsafeBytes { ByteBuffer(bytes: $0) }
-    }
-}
-
-extension PeerHTTPRequest {
-    fileprivate func last(_ name: String) -> String? {
-        self.headers.last { equalsIgnoringCase($0.name.utf8, name.utf8) }?.value
     }
 }

@@ -1,3 +1,4 @@
+import Forwarding
 import Gzip
 import NIOCore
 import Units
@@ -51,7 +52,6 @@ extension APIResponse {
         }
         var response = self
         response.body = body
-        response.cached = nil
         response.headers.append(("Content-Encoding", "gzip"))
         return response
     }

@@ -12,6 +12,8 @@ final class HTTP2Exchange: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = HTTP2Frame.FramePayload
 
+    /// In bytes.
+    private let longestHead: Int
     /// True when the client has the whole response.
     private var isComplete: Bool = false
     private var hasRequest: Bool = false
@@ -26,6 +28,8 @@ final class HTTP2Exchange: ChannelDuplexHandler {
         "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade",
     ]
 
+    init(longestHead: Int) { self.longestHead = longestHead }
+
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let isLast: Bool
         switch self.unwrapInboundIn(data) {
@@ -33,7 +37,10 @@ final class HTTP2Exchange: ChannelDuplexHandler {
             isLast = frame.endStream
             // Later ones are trailers.
             if exchange(&self.hasRequest, with: true) { break }
-            if frame.headers.count > 1000 { return context.fireErrorCaught(HTTPParserError.headerOverflow) }
+            let size: Int = frame.headers.reduce(0) { $0 + $1.name.utf8.count + $1.value.utf8.count }
+            if frame.headers.count > 1000 || size > self.longestHead {
+                return context.fireErrorCaught(HTTPParserError.headerOverflow)
+            }
             guard let head = Self.head(frame.headers) else { return context.close(promise: nil) }
             context.fireChannelRead(self.wrapInboundOut(.head(head)))
         case .data(let frame):

@@ -16,6 +16,7 @@ final class HTTP2Session: ChannelInboundHandler {
     /// The streams that are open, or whose request is not finished.
     private let streams: AcceptedConnections = AcceptedConnections()
     let failure = HTTP2Failure()
+    var idleMark: IdleConnections.Mark?
     private var open: Int = 0
     private var idleSince: NIODeadline = .now()
     private var isParting: Bool = false
@@ -32,7 +33,8 @@ final class HTTP2Session: ChannelInboundHandler {
 
     func serve(_ stream: any Channel) throws {
         let api: HTTPAPI = self.pipeline.api
-        let exchange = HTTP2Exchange()
+        self.idleMark?.noteBusy()
+        let exchange = HTTP2Exchange(longestHead: self.limits.headers)
         let connection: HTTPConnection = HTTPConnection(api: api, sweep: self.pipeline.sweeps.sweep(of: self.loop))
         (connection.client, connection.exchange) = (self.client, exchange)
         connection.client.isMultiplexed = true
@@ -42,6 +44,7 @@ final class HTTP2Session: ChannelInboundHandler {
         self.open += 1
         stream.closeFuture.assumeIsolated().whenComplete { _ in
             self.open -= 1
+            if self.open == 0 { self.idleMark?.noteIdle(since: .now()) }
             if self.refusal == nil { self.idleSince = .now() }
         }
     }

@@ -1,5 +1,6 @@
 import ClusterAPI
 import Fairness
+import Forwarding
 import Logging
 import NIOCore
 import NIOHTTP1
@@ -56,7 +57,7 @@ extension HTTPConnection {
     }
 
     private func begin(_ head: HTTPRequestHead, _ reservation: Quota.Reservation?, _ context: ChannelHandlerContext) {
-        self.current = (head, reservation)
+        (self.current, self.repetitions) = ((head, reservation), 0)
         self.isAnswering = true
         if self.api.logger.logLevel <= .debug {
             // On a stream of HTTP/2, `context.remoteAddress` ends the process.
@@ -109,6 +110,7 @@ extension HTTPConnection {
         // The connection may already be closed.
         guard self.isAnswering else { return }
         if case .parked(let read) = response.result { return self.park(read, form, context) }
+        if response.lacksMemory, self.repeatRead(context) { return }
         if response.stream != nil, form.hasBody { return self.start(form, context) { response } }
         let endsBody = response.stream != nil && !form.mayBeChunked
         let isLast = form.closes || response.closes || endsBody || self.signal.ending == .draining
@@ -117,6 +119,27 @@ extension HTTPConnection {
         }
         self.write(response, form, closes: isLast, context)
         self.answered(response.status, closes: isLast, context: context)
+    }
+
+    /// Lets a read wait for memory without holding any. It does not wait for a change again.
+    /// - Returns: false if the client must get the refusal.
+    private func repeatRead(_ context: ChannelHandlerContext) -> Bool {
+        guard var head: HTTPRequestHead = self.current?.head, head.method == .GET, self.signal.ending == nil,
+            self.repetitions < self.limits.repetitions
+        else { return false }
+        if let mark: String.Index = head.uri.firstIndex(of: "?") {
+            let kept: [Substring] = head.uri[mark...].dropFirst().split(separator: "&").filter {
+                !$0.hasPrefix("index=") && !$0.hasPrefix("hash=")
+            }
+            head.uri = head.uri[...mark] + kept.joined(separator: "&")
+        }
+        let half: UInt64 = 50 << self.repetitions
+        let pause: TimeAmount = .milliseconds(Int64(half + self.api.surroundings.random(half)))
+        self.repetitions += 1
+        context.eventLoop.assumeIsolated().scheduleTask(in: pause) { [head] in
+            if self.isAnswering { self.answerInTask(head, ByteBuffer(), nil, context) }
+        }
+        return true
     }
 
     /// True for a short list whose memory belongs to the cache. The connection takes no further request while it is unread.

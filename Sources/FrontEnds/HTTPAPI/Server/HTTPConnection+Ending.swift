@@ -62,6 +62,7 @@ extension HTTPConnection {
             note.log(status, to: self.api.logger)
         }
         self.unanswered -= 1
+        if self.unanswered == 0 { self.idleMark?.noteIdle(since: self.lastActivity) }
         (self.current, self.reading) = (nil, nil)
         if closes || (self.isDraining && self.unanswered == 0) { self.lingerThenClose(context: context) }
         // This must come last. Otherwise the flush above could trigger answers to further requests before the

@@ -72,6 +72,10 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
     /// Nil unless this is one stream of HTTP/2.
     var exchange: HTTP2Exchange?
     var client = ClientInfo()
+    /// Nil for a stream of HTTP/2.
+    var idleMark: IdleConnections.Mark?
+    /// How often the current read has waited for memory.
+    var repetitions: Int = 0
     /// The number of requests that were received and not answered yet.
     var unanswered = 0
     /// True while the first request is being answered. Further ones wait, and they also wait while the client does not
@@ -124,6 +128,8 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         self.lastActivity = .now()
         self.awaitsInput = false
+        // A request that has begun gets more time.
+        if self.unanswered == 0 { self.idleMark?.noteIdle(since: self.lastActivity + .seconds(10)) }
         switch self.unwrapInboundIn(data) {
         case .head(let head):
             self.heads.parserHasRead(head)
@@ -224,6 +230,7 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
 
     func accept(_ incoming: Incoming, context: ChannelHandlerContext) {
         self.unanswered += 1
+        self.idleMark?.noteBusy()
         self.pass(incoming, context: context)
     }
 

@@ -21,6 +21,10 @@ public struct ConnectionLimits: Sendable {
     public var parting: TimeAmount = .seconds(1)
     /// How long a read goes on after its client has closed its side of the connection.
     public var halfClosed: TimeAmount = .seconds(2)
+    /// How often a read is repeated while other responses fill the memory. The pauses double from 0.1 s, and add up to about 5 s.
+    public var repetitions: Int = 6
+    /// An idle connection may be closed after this time, if a new one needs its place.
+    public var evictable: TimeAmount = .seconds(1)
     public var headers = 80 * 1024
     /// The most requests at a time on one connection with HTTP/2.
     public var streams: Int = 4096

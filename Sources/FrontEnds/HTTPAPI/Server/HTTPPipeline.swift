@@ -21,7 +21,7 @@ public struct HTTPPipeline: Sendable {
     /// Call this on the channel's event loop. The result is fulfilled when the connection has ended and its last
     /// request is finished.
     public func open(_ channel: any Channel) throws -> EventLoopFuture<Void> {
-        let refusal: ClientConnections.Refusal? = self.api.clients.admit(channel, logger: self.api.logger)
+        let refusal: ClientConnections.Refusal? = self.api.clients.admit(channel)
         let client: ClientInfo = self.api.clientInfo(of: channel, isEncrypted: self.tls != nil)
         guard let tls else { return try self.serveHTTP1(channel, client, refusal) }
         try tls.addHandlers(to: channel)
@@ -43,6 +43,7 @@ public struct HTTPPipeline: Sendable {
             leftOverBytesStrategy: .dropBytes, limitConfiguration: limits)
         let connection: HTTPConnection = HTTPConnection(api: self.api, sweep: self.sweeps.sweep(of: channel.eventLoop))
         (connection.refusal, connection.client) = (refusal, client)
+        connection.idleMark = self.api.clients.idle.add(channel, of: client.address)
         try channel.pipeline.syncOperations.addHandler(connection.heads)
         // This limits the data after a CONNECT, which the decoder would buffer without a limit.
         try channel.pipeline.syncOperations.addHandler(ByteToMessageHandler(decoder, maximumBufferSize: 2 * headers))
@@ -53,13 +54,16 @@ public struct HTTPPipeline: Sendable {
         -> EventLoopFuture<Void>
     {
         let session: HTTP2Session = HTTP2Session(self, client, refusal, on: channel.eventLoop)
+        session.idleMark = self.api.clients.idle.add(channel, of: client.address)
         let bound: NIOLoopBound<HTTP2Session> = NIOLoopBound(session, eventLoop: channel.eventLoop)
         let limits: ConnectionLimits = self.api.settings.connectionLimits
         var configuration: NIOHTTP2Handler.Configuration = NIOHTTP2Handler.Configuration()
         configuration.connection.initialSettings = [
             HTTP2Setting(parameter: .maxConcurrentStreams, value: limits.streams),
-            HTTP2Setting(parameter: .maxHeaderListSize, value: limits.headers),
+            // Above this size, the decoder ends the connection. Below it, `HTTP2Exchange` refuses only the request.
+            HTTP2Setting(parameter: .maxHeaderListSize, value: 4 * limits.headers),
         ]
+        configuration.connection.maximumSequentialContinuationFrames = 4 * limits.headers / (16 << 10) + 1
         // A client that reloads cancels all of its blocking queries at once.
         configuration.connection.maximumRecentlyResetStreams = limits.streams
         configuration.stream.streamResetFrameRateLimit.maximumCount = 4 * limits.streams

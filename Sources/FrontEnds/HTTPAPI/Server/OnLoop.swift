@@ -15,10 +15,10 @@ extension HTTPAPI {
         _ reply: @escaping @Sendable (APIResponse) -> Void
     ) -> Bool {
         guard self.routes.mayAnswerOnLoop(isGet: head.method == .GET, target: head.uri),
-            case .success(let request) = self.request(head, body: body, stream: nil, connection: nil, from: client)
+            case .success(var request) = self.request(head, body: body, stream: nil, connection: nil, from: client)
         else { return false }
-        if !request.acceptsGzip { return self.respondOnLoop(to: request, loop, reply) }
-        return self.respondOnLoop(to: request, loop) { response in
+        if !request.acceptsGzip { return self.respondOnLoop(to: &request, loop, reply) }
+        return self.respondOnLoop(to: &request, loop) { [request] response in
             if response.isQuicklyCompressed { return reply(response.compressed) }
             let response: APIResponse = self.reserving(response, of: request)
             Task(executorPreference: self.executor(for: request)) {
@@ -28,31 +28,33 @@ extension HTTPAPI {
         }
     }
 
+    /// - Parameter request: is admitted in place, because a copy costs 1 % of a read.
     func respondOnLoop(
-        to request: APIRequest, _ loop: any EventLoop, _ reply: @escaping @Sendable (APIResponse) -> Void
+        to request: inout APIRequest, _ loop: any EventLoop, _ reply: @escaping @Sendable (APIResponse) -> Void
     ) -> Bool {
         if !self.settings.takesFastPaths { return false }
         guard request.isQuick else { return self.respondFromCache(to: request, loop, reply) }
         if self.isAudited(request) { return self.respondAudited(to: request, loop, reply) }
-        return self.respondUnaudited(to: request, loop, reply)
+        return self.respondUnaudited(to: &request, loop, reply)
     }
 
     /// The request must be a quick one.
     func respondUnaudited(
-        to request: APIRequest, _ loop: any EventLoop, _ reply: @escaping @Sendable (APIResponse) -> Void
+        to request: inout APIRequest, _ loop: any EventLoop, _ reply: @escaping @Sendable (APIResponse) -> Void
     ) -> Bool {
+        // A request that goes on to the general path would count twice for a rate.
+        if self.rateLimiter.isOn, request.query.has("dc") { return false }
         let finish: Route.LoopReply = { [noted = request.withoutBody] response in
             self.note(noted, response)
             reply(response)
         }
-        var request = request
         do throws(APIError) {
             switch try self.dispatch(&request) {
             case .answer(let answer): finish(answer)
-            case .forward(let forwarder): self.forward(request, by: forwarder, loop, finish)
-            case .view, .identify, .relay, .travel: return false
-            case .handle(let route):
-                guard let handler = route.onLoop else { return false }
+            case .identify: return false
+            case .follow where request.plan == .server: self.forward(request, by: try self.serverLink, loop, finish)
+            case .follow(let route):
+                guard request.isHandledHere, let handler = route.onLoop else { return false }
                 try handler(self, request, loop, finish)
             }
         } catch {
@@ -74,21 +76,22 @@ extension HTTPAPI {
         else { return false }
         var request = request
         // The rights may have changed since the key was made. A request that goes on to the general path would count twice for a rate.
-        guard !self.rateLimiter.isOn, let next = try? self.dispatch(&request), request.caller === caller else {
+        guard !self.rateLimiter.isOn, case .follow(let route)? = try? self.dispatch(&request), request.caller === caller
+        else {
             return false
         }
         let list: CachedList = CachedList(key: key, headerRules: headerRules, options: options)
-        switch next {
-        case .handle(let route):
+        switch request.plan {
+        case .handler, .handlerAfterRelay:
             guard let server = try? self.server else { return false }
             self.view(options, of: server) { [request] found in
                 loop.run { self.answer(request, by: route, list, from: found, loop, reply) }
             }
-        case .view(let route):
+        case .view, .datacenterView, .peerView:
             guard let (topic, found) = self.readyView(for: request, route) else { return false }
             request.source = .view(topic, isCacheHit: found.wasThere)
             self.answer(request, by: route, list, from: .success(found.view), loop, reply)
-        case .answer, .identify, .forward, .relay, .travel: return false
+        case .relay, .server, .datacenter: return false
         }
         return true
     }

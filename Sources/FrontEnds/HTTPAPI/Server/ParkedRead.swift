@@ -13,6 +13,8 @@ struct BlockingWait: Sendable {
     var deadline: Instant
     /// The applied index of the last state that was queried.
     var seen = LogIndex.zero
+    /// What that query depends on.
+    var watch: [WatchKey] = []
 
     init(first: UInt64, began: Instant, time: Nanoseconds) {
         (self.first, self.began, self.deadline) = (first, began, began + time)
@@ -37,14 +39,13 @@ final class ParkedRead: Sendable {
     private let slot: Quota.Reservation
     private let token: CallerWatch?
     private let pause: BlockingWait
-    private let watch: [WatchKey]
     private let quick: QuickAnswer?
     /// The options of a read that has seen only this server's own state so far. Nil if it had a state that satisfies them.
     private let unconfirmed: ReadOptions?
 
     /// - Throws: 429 when too many requests are waiting.
     init(
-        _ api: HTTPAPI, _ request: APIRequest, _ pause: BlockingWait, _ watch: [WatchKey], _ quick: QuickAnswer?,
+        _ api: HTTPAPI, _ request: APIRequest, _ pause: BlockingWait, _ quick: QuickAnswer?,
         unconfirmed: ReadOptions? = nil
     ) throws(APIError) {
         let server = try api.server
@@ -56,7 +57,6 @@ final class ParkedRead: Sendable {
         self.waiting = request
         self.token = api.watchToken(of: request)
         self.pause = pause
-        self.watch = watch
         self.quick = quick
         self.unconfirmed = unconfirmed
         api.settings.fastPathCounts?.note(.parkedRead)
@@ -88,7 +88,7 @@ final class ParkedRead: Sendable {
 
     private func waitForChange(on loop: any EventLoop, _ reply: @escaping @Sendable (Outcome) -> Void) {
         let left = self.pause.deadline.since(self.api.surroundings.now())
-        let end = self.server.waitForChange(of: self.watch, after: self.pause.seen, timeout: left) { result in
+        let end = self.server.waitForChange(of: self.pause.watch, after: self.pause.seen, timeout: left) { result in
             loop.execute { reply(self.outcome(result)) }
         }
         self.waiting.connection?.whenEnded(end)

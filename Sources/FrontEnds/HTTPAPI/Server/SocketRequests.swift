@@ -1,4 +1,5 @@
 import ClusterAPI
+import Forwarding
 import NIOCore
 import NIOHTTP1
 import Units
@@ -82,8 +83,7 @@ extension HTTPAPI {
     /// True if a client agent only passes the request on. It then counts the response as soon as that arrives.
     private func onlyForwards(_ request: APIRequest) -> Bool {
         guard let route = request.route, self.forwarder(for: route) != nil else { return false }
-        if self.hasFarView(for: request, route) { return false }
-        return (route.view == nil || !request.asksForView) && !request.query.has("stream")
+        return RequestPlan(self.facts(of: request, route)) == .server && !request.query.has("stream")
     }
 
     func request(

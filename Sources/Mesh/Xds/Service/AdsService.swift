@@ -4,6 +4,7 @@ import LocalAgent
 import Logging
 import NIOCore
 import Synchronization
+import Threads
 import Units
 
 /// Envoy's aggregated discovery service (`envoy.service.discovery.v3`). Each proxy gets all its resources over one
@@ -11,7 +12,8 @@ import Units
 final class AdsService: Sendable {
     private let configurations: ProxyConfigurations
     private let logger: Logger
-    private let streamsMax: Int
+    /// One address gets half.
+    private let slots: Quota
     private let aboutToListen: @Sendable (String) async -> Void
     private let state = Mutex(State())
 
@@ -33,7 +35,7 @@ final class AdsService: Sendable {
     ) {
         self.aboutToListen = aboutToListen
         self.configurations = configurations
-        self.streamsMax = streamsMax
+        self.slots = Quota(limit: 2 * streamsMax)
         self.logger = logger
     }
 
@@ -65,6 +67,10 @@ final class AdsService: Sendable {
     private func serve(_ call: ServerCall, _ variant: AdsSession.Variant) async throws(GRPCError) {
         var client: ProxyNode?
         do throws(XdsError) {
+            guard let slot: Quota.Reservation = self.slots.reserve(for: Owner(address: call.client)) else {
+                throw .overloaded("this agent configures \(self.slots.used) proxies already")
+            }
+            defer { withExtendedLifetime(slot) {} }
             let stream = try self.open(call, variant)
             defer { self.state.withLock { $0.streams[stream.id] = nil } }
             let deadline = call.eventLoop.scheduleTask(in: Self.firstTime) {
@@ -93,15 +99,14 @@ final class AdsService: Sendable {
     }
 
     private func open(_ call: ServerCall, _ variant: AdsSession.Variant) throws(XdsError) -> AdsStream {
-        let (stream, isStopping) = self.state.withLock { state -> (AdsStream?, Bool) in
-            guard !state.isStopping, state.streams.count < self.streamsMax else { return (nil, state.isStopping) }
+        let stream: AdsStream? = self.state.withLock { state in
+            if state.isStopping { return nil }
             state.lastID += 1
             let stream = AdsStream(id: state.lastID, variant, call)
             state.streams[stream.id] = stream
-            return (stream, false)
+            return stream
         }
-        if isStopping { throw .shuttingDown }
-        guard let stream else { throw .overloaded("this agent configures \(self.streamsMax) proxies already") }
+        guard let stream else { throw .shuttingDown }
         return stream
     }
 

@@ -50,7 +50,7 @@ public final class Xds: Sendable {
     /// - Parameters:
     ///   - domain: the domain of the mesh's DNS names.
     ///   - fallback: applies between services if no intention matches.
-    ///   - streamsMax: the maximum number of proxies. Further ones are refused.
+    ///   - streamsMax: the maximum number of proxies at one address. Further ones are refused.
     ///   - writable: for the tokens with which terminating gateways were registered.
     ///   - hasIPv6: true if the node advertises an IPv6 address beside its usual one.
     ///   - tally: counts the calls that the proxies report.

@@ -7,7 +7,7 @@ import Synchronization
 public final class LogFollowers: Sendable {
     static let shared = LogFollowers()
     /// The maximum number of followers. More are rejected.
-    public static let most = 32
+    public static let most = 64
     /// Stored, because `allCases` creates a new array each time and every request needs the level.
     static let levels = Logger.Level.allCases
 

@@ -3,17 +3,21 @@ import AccessPolicy
 import ClusterAPI
 import Protocol
 import Registry
+import Threads
 import Units
 
 /// Whoever asks for a change of this machine's registrations over the API.
 public struct LocalWriter: Sendable {
     /// False while access control is off. The rights are then asked only so that their use is recorded.
     let isLimited: Bool
+    /// Whom a waiting request is charged to.
+    let owner: Owner?
     /// Nil if the writer has the right.
     let refusal: @Sendable (AccessQuestion) -> AccessRefusal?
 
-    public init(isLimited: Bool, refusal: @escaping @Sendable (AccessQuestion) -> AccessRefusal?) {
+    public init(isLimited: Bool, owner: Owner? = nil, refusal: @escaping @Sendable (AccessQuestion) -> AccessRefusal?) {
         self.isLimited = isLimited
+        self.owner = owner
         self.refusal = refusal
     }
 }

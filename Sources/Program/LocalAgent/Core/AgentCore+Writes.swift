@@ -1,6 +1,7 @@
 import APIModel
 import ClusterAPI
 import Protocol
+import Threads
 import Units
 
 // Every change is first written to the agent's disk. Only one transaction runs at a time. Requests that arrive in the meantime
@@ -44,6 +45,14 @@ extension AgentCore {
         var hasOrphans = false
     }
 
+    /// One caller may have `maximumPendingWrites`, and all share twice as many.
+    private func hasRoom(for owner: Owner?) -> Bool {
+        let (count, most): (Int, Int) = (self.writes.pending.count, self.settings.maximumPendingWrites)
+        if count < most { return true }
+        let held: Int = self.writes.pending.count { $0.writer?.owner == owner }
+        return Quota.allows(held: held + 1, used: count + 1, limit: 2 * most)
+    }
+
     /// Takes a request. The caller gets an answer when the disk and the catalog have the change (see `Confirmations`).
     public mutating func request(
         _ what: AgentRequest, by writer: LocalWriter? = nil, token: UInt64, at now: Instant
@@ -51,7 +60,7 @@ extension AgentCore {
         if writer?.isLimited == true { self.sync.hasMetAccessControl = true }
         if self.hasStopped, !self.hasStarted {
             self.answer(token, AgentCore.ended)
-        } else if self.writes.pending.count >= self.settings.maximumPendingWrites {
+        } else if !self.hasRoom(for: writer?.owner) {
             self.answer(token, .overloaded("too many registrations are waiting for the agent's disk: try again"))
         } else {
             self.writes.pending.append(

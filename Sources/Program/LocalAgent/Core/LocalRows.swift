@@ -148,12 +148,18 @@ struct LocalRows: Sendable {
         removedChecks = removedChecks.filter { self.checks[$0] != nil && !newChecks.contains($0) }
         newServices = newServices.filter { self.services[$0] == nil }
         newChecks = newChecks.filter { self.checks[$0] == nil }
-        if !newServices.isEmpty, self.services.count + newServices.count > settings.maximumServices {
-            throw .overloaded("this agent already has \(settings.maximumServices) services, which is the limit")
+        func demand(_ added: Set<ByteKey>, areServices: Bool, total: Int, limit: Int) throws(LocalAgentError) {
+            if added.isEmpty || total <= limit { return }
+            if self.fitsReserve(added, areServices: areServices, of: changes, total: total, limit: limit) { return }
+            throw .overloaded(
+                "this agent already has \(limit) \(areServices ? "services" : "checks"), which is the limit")
         }
-        if !newChecks.isEmpty, self.checks.count + newChecks.count - removedChecks.count > settings.maximumChecks {
-            throw .overloaded("this agent already has \(settings.maximumChecks) checks, which is the limit")
-        }
+        try demand(
+            newServices, areServices: true, total: self.services.count + newServices.count,
+            limit: settings.maximumServices)
+        try demand(
+            newChecks, areServices: false, total: self.checks.count + newChecks.count - removedChecks.count,
+            limit: settings.maximumChecks)
         try self.demandFewCopies(after: changes, without: removedChecks)
     }
 

@@ -3,6 +3,7 @@ import HealthChecks
 import LocalAgent
 import Protocol
 import Testing
+import Threads
 import Units
 
 /// From a request to the agent's disk.
@@ -59,6 +60,9 @@ import Units
             agent.register(service("c"), 3) == [
                 "refuse 3: too many registrations are waiting for the agent's disk: try again"
             ])
+        let other = LocalWriter(isLimited: false, owner: Owner(address: "other")) { _ in nil }
+        let request = AgentRequest.putService(service("d"), replacesChecks: false, configured: false)
+        #expect(agent.tell { $0.request(request, by: other, token: 4, at: $1) } == [])
     }
 
     @Test func aRequestThatChangesNothingGoesToTheCatalogAndNotToTheDisk() {

@@ -7,11 +7,17 @@ import Threads
 public final class CachedBody: Sendable {
     public let plain: ByteBuffer
     /// Names these bytes among all bodies of all servers.
-    let tag: String
+    public let tag: String
     private let packed: Mutex<ByteBuffer?>
     private let counted: Mutex<Counted> = Mutex(Counted())
 
-    private struct Counted { weak var reservation: Quota.Reservation? }
+    private struct Counted {
+        weak var own: Quota.Reservation?
+        weak var common: Quota.Reservation?
+    }
+
+    /// Pays for the bodies that several callers read. So no caller pays for another one that reads slowly.
+    private static let severalCallers = Owner(address: "several callers")
 
     private static let process: String = String(UInt128.random(in: .min ... .max), radix: 36)
     private static let count: Atomic<UInt64> = Atomic(0)
@@ -29,22 +35,29 @@ public final class CachedBody: Sendable {
         self.packed = Mutex(nil)
     }
 
-    /// All responses with this body share its memory, so a caller's watchers share one reservation.
-    func reservation(in quota: Quota, for owner: Owner) -> Quota.Reservation? {
+    /// All responses with this body share its memory, so they share a reservation, too.
+    public func reservation(in quota: Quota, for owner: Owner) -> Quota.Reservation? {
         self.counted.withLock { counted in
-            if let shared = counted.reservation, shared.owner == owner { return shared }
+            if let common = counted.common { return common }
+            if let own = counted.own {
+                if own.owner == owner { return own }
+                if let common = quota.reserve(self.plain.readableBytes, for: Self.severalCallers) {
+                    counted.common = common
+                    return common
+                }
+            }
             let own: Quota.Reservation? = quota.reserve(self.plain.readableBytes, for: owner)
-            counted.reservation = own
+            counted.own = own
             return own
         }
     }
 
     /// False while somebody compresses it.
-    var isCompressed: Bool { self.packed.withLockIfAvailable { $0 != nil } ?? false }
+    public var isCompressed: Bool { self.packed.withLockIfAvailable { $0 != nil } ?? false }
 
     /// Clients that ask at the same time wait for the first one's compression, which they would need, too. Nil when out of
     /// memory.
-    var compressed: ByteBuffer? {
+    public var compressed: ByteBuffer? {
         self.packed.withLock { packed in
             if packed == nil { packed = GzipWriter.compress(self.plain) }
             return packed

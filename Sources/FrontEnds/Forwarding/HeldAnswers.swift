@@ -8,7 +8,7 @@ import Units
 
 /// The answers on a server that are too large for one message between nodes. The client agent fetches one part after the other, as
 /// fast as its client reads, so it holds only one part at a time.
-final class HeldAnswers: Sendable {
+public final class HeldAnswers: Sendable {
     private struct Held {
         let agent: String
         var body: ByteBuffer
@@ -28,18 +28,38 @@ final class HeldAnswers: Sendable {
     /// The method by which an agent says that its client still reads.
     static let keeping: String = "KEEP"
 
-    static let partSize: Int = 1 << 20
+    public static let partSize: Int = 1 << 20
     static let lease: Duration = .seconds(12)
     /// An agent of an older version renews no lease, and gives its client a minute to read a part.
     private static let timeWithoutLease: Duration = .seconds(80)
 
     private let held: Mutex<[String: Held]> = Mutex([:])
 
+    public init() {}
+
+    /// Nil unless the request is about a held answer.
+    public func answer(_ request: PeerHTTPRequest, from agent: String) async -> (status: Int, body: ByteBuffer)? {
+        switch request.method {
+        case Self.keeping:
+            self.keep(request.target, for: agent)
+            return (200, ByteBuffer())
+        case Self.dropping:
+            self.drop(request.target, for: agent)
+            return (404, ByteBuffer())
+        case Self.method:
+            return await self.nextPart(of: request.target, for: agent).map { (200, $0) } ?? (404, ByteBuffer())
+        default: return nil
+        }
+    }
+
     /// The reservations of the responses bound this table.
-    func hold(_ response: APIResponse, as id: String, for agent: String, isLeased: Bool) {
+    public func hold(
+        _ body: ByteBuffer, then stream: BodyStream?, _ reservation: Quota.Reservation?, as id: String,
+        for agent: ForwardingAgent
+    ) {
         let answer = Held(
-            agent: agent, body: response.body, stream: response.stream, reservation: response.reservation,
-            timeLimit: isLeased ? Self.lease : Self.timeWithoutLease)
+            agent: agent.node ?? "", body: body, stream: stream, reservation: reservation,
+            timeLimit: agent.takesParts ? Self.lease : Self.timeWithoutLease)
         self.held.withLock { $0[id] = answer }
         Task { await self.expire(id) }
     }
@@ -51,18 +71,18 @@ final class HeldAnswers: Sendable {
         self.held.withLock { $0[id] = nil }
     }
 
-    func keep(_ id: String, for agent: String) {
+    private func keep(_ id: String, for agent: String) {
         self.held.withLock { held in
             if let answer = held[id], answer.agent == agent { held[id]?.expiry = .now + answer.timeLimit }
         }
     }
 
-    func drop(_ id: String, for agent: String) {
+    private func drop(_ id: String, for agent: String) {
         self.held.withLock { if $0[id]?.agent == agent { $0[id] = nil } }
     }
 
     /// - Returns: an empty part at the end. Nil if the answer is not held for this agent, or can't be read.
-    func nextPart(of id: String, for agent: String) async -> ByteBuffer? {
+    private func nextPart(of id: String, for agent: String) async -> ByteBuffer? {
         let found: (part: ByteBuffer, stream: BodyStream?)? = self.held.withLock { held in
             guard var answer = held[id], answer.agent == agent else { return nil }
             let part: ByteBuffer? = answer.body.readSlice(length: min(answer.body.readableBytes, Self.partSize))
@@ -94,14 +114,14 @@ final class HeldAnswers: Sendable {
 }
 
 /// The parts of an answer that the agent's server holds.
-final class HeldParts: Sendable {
+public final class HeldParts: Sendable {
     private let id: String
     private let forwarder: any HTTPForwarder
     private let timeout: Nanoseconds
     private let hasEnded: Atomic<Bool> = Atomic(false)
     private let renewals: Task<Void, Never>
 
-    init(of id: String, at forwarder: any HTTPForwarder, timeout: Nanoseconds) {
+    public init(of id: String, at forwarder: any HTTPForwarder, timeout: Nanoseconds) {
         (self.id, self.forwarder, self.timeout) = (id, forwarder, timeout)
         self.renewals = Task {
             while (try? await Task.sleep(for: HeldAnswers.lease / 4)) != nil {
@@ -119,10 +139,12 @@ final class HeldParts: Sendable {
         }
     }
 
-    func next() async throws -> ByteBuffer? {
+    public func next() async throws -> ByteBuffer? {
         let answer: PeerHTTPResponse = try await self.forwarder.forward(
             Self.request(HeldAnswers.method, self.id), retry: .never, timeout: self.timeout)
-        guard answer.status == 200 else { throw APIError(500, "the server no longer has the rest of the response") }
+        guard answer.status == 200 else {
+            throw ClusterError.refused(.failed, "the server no longer has the rest of the response")
+        }
         self.hasEnded.store(answer.body.isEmpty, ordering: .relaxed)
         return answer.body.isEmpty ? nil : answer.body.withUnsafeBytes { ByteBuffer(bytes: $0) }
     }
@@ -131,20 +153,5 @@ final class HeldParts: Sendable {
         var request: PeerHTTPRequest = PeerHTTPRequest()
         (request.method, request.target) = (method, id)
         return request
-    }
-}
-
-extension APIResponse {
-    /// The same answer with all of a stream in its body.
-    func collected() async -> APIResponse {
-        guard let stream = self.stream else { return self }
-        var response: APIResponse = self
-        response.stream = nil
-        do {
-            while var piece = try await stream.next() { response.body.writeBuffer(&piece) }
-        } catch {
-            return .text(500, "reading the response failed: \(error)")
-        }
-        return response
     }
 }
