@@ -12,7 +12,7 @@ import pages
 import pytest
 from conftest import new_folder
 from datacenters import LINK_WARNINGS, Datacenter, running
-from harness import Mesh, Token, eventually
+from harness import Mesh, Token, eventually, stays
 from harness.consuls import ConsulCluster
 from terminal import Terminal
 
@@ -194,6 +194,8 @@ def test_a_restore_at_consul_brings_no_revoked_token_to_a_finished_secondary(wor
     world.home.expect("Consul's records may have gone back")
     old, token = world.first.servers[0], world.first.token()
     eventually(lambda: world.far.knows(token))
+    # The secondary looks at its tokens half a second after the revocation of the test before.
+    stays(lambda: world.far.knows(token), seconds=1.5)
     backup = old.ask("/v1/snapshot").body
     old.delete(f"/v1/acl/token/{token.accessor}")
     eventually(lambda: not world.far.knows(token))

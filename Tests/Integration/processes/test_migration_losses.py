@@ -72,6 +72,8 @@ def test_a_quick_way_back_and_forth_leaves_nothing_behind_and_loses_nothing(cons
     machine.serai("maint", "-enable")
     eventually(lambda: "_node_maintenance" in server.ask(f"/v1/health/node/{machine}").text)
     consul.move_back(machine)
+    # Until the gossip tells Consul's servers of the return, Serai's servers put their rows back.
+    eventually(lambda: all("serai" not in member["Tags"] for member in server.get("/v1/agent/members")))
     # Consul starts this check as critical. If the copy sees that, the next move keeps it so.
     machine.put("/v1/agent/check/pass/daily")
     machine.serai("maint", "-disable")

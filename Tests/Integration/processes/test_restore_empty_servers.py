@@ -3,6 +3,8 @@
 # root: it sets rules of nftables
 """New servers have the cluster's key, but not its data or not its datacenter."""
 
+import json
+
 import advice
 import doctor
 import pytest
@@ -13,6 +15,10 @@ KEEPS = "only an empty cluster responds"
 
 
 def rebuild(cluster):
+    # An agent learns from its next lease that a new cluster has got data.
+    files = [agent.data / "last-cluster.json" for agent in cluster.agents]
+    eventually(lambda: all(file.exists() for file in files))
+    eventually(lambda: all(json.loads(file.read_text()).get("present", {}).get("isEmpty") is False for file in files))
     for server in cluster.servers:
         server.wipe()
     for server in cluster.servers:
