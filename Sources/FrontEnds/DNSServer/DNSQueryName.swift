@@ -53,11 +53,23 @@ enum DNSTarget: Equatable {
         } else {
             self = .unknown
         }
-        if self == .unknown { self = Self.ofPort(labels, lowered, here) }
+        if self == .unknown { self = Self.ofPort(Self.portFirst(labels), here) }
+    }
+
+    /// Consul takes the pairs of a suffix in any order. This turns `dc2.dc.admin.port` into `admin.port.dc2.dc`.
+    private static func portFirst(_ labels: [String]) -> [String] {
+        guard labels.count >= 5, labels.last?.lowercased() == "port" else { return labels }
+        let end: [String] = labels.suffix(5).map { $0.lowercased() }
+        guard end[0] == Keyword.service.rawValue, end[2] == "dc" || end[2] == self.peerLabel else { return labels }
+        var ordered: [String] = labels
+        ordered.swapAt(labels.count - 4, labels.count - 2)
+        ordered.swapAt(labels.count - 3, labels.count - 1)
+        return ordered
     }
 
     /// `web.service.admin.port`, and the names above it. A port may be called like a keyword.
-    private static func ofPort(_ labels: [String], _ lowered: [String], _ datacenter: String) -> DNSTarget {
+    private static func ofPort(_ labels: [String], _ datacenter: String) -> DNSTarget {
+        let lowered: [String] = labels.map { $0.lowercased() }
         let mark: Int? = lowered.indices.first {
             lowered[$0] == "port" && self.isHere(lowered[($0 + 1)...], datacenter)
         }
@@ -70,7 +82,8 @@ enum DNSTarget: Equatable {
     }
 
     /// The meaning of a name that is unknown here, at the `Place` that it names.
-    static func far(labels: [String]) -> (target: DNSTarget, place: String)? {
+    static func far(labels written: [String]) -> (target: DNSTarget, place: String)? {
+        let labels: [String] = self.portFirst(written)
         let marked: Int? = labels.dropFirst().lastIndex { $0.utf8.count == 2 && $0.lowercased() == "dc" }
         for name in [marked.map { labels[$0 - 1] }, labels.last] {
             // A label may contain a dot.
@@ -106,9 +119,10 @@ enum DNSTarget: Equatable {
         switch keyword {
         case .node: return .node(labels.joined(separator: "."))
         case .query:
-            // RFC 2782 names work as for services: `_web._tcp.query.consul.` means `web`.
-            if labels.count == 2, labels[0].hasPrefix("_"), labels[1].hasPrefix("_") {
-                return .query(labels[0].dropFirst().lowercased())
+            // RFC 2782 names work as for services: `_web._tcp.query.consul.` means `web`. The name may have dots.
+            if labels.count >= 2, labels[0].hasPrefix("_"), last.hasPrefix("_") {
+                let name: String = labels.dropLast().joined(separator: ".")
+                return .query(name.dropFirst().lowercased())
             }
             return .query(labels.joined(separator: ".").lowercased())
         // Labels before the name of these two are not tags, so ignore them.

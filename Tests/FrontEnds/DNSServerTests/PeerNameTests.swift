@@ -1,6 +1,8 @@
+import APIModel
 import DNSCodec
 import DNSServer
 import PreparedQueries
+import Registry
 import Testing
 
 struct PeerNameTests {
@@ -46,6 +48,19 @@ struct PeerNameTests {
         let found: DNSMessage = try await catalog.ask(service + ".service.other.peer.consul.", .srv)
         #expect(found.answerTexts == ["SRV 1 1 \(location)"])
         #expect(try await catalog.ask(String(location.dropFirst(3)), .a).answerTexts == [address])
+    }
+
+    @Test(arguments: ["admin.port.other.peer", "other.peer.admin.port"])
+    func aPortAndAPeerComeInAnyOrder(_ suffix: String) async throws {
+        var (own, other) = (TestCatalog(), TestCatalog())
+        let ports = [ServicePort(name: "http", port: 80, isDefault: true), ServicePort(name: "admin", port: 90)]
+        try other.node("n1", "10.9.0.1")
+        try other.service("db", on: "n1", port: 80, ports: ports)
+        own.peer = TestPeer(other)
+        #expect(
+            try await own.ask("db.service.\(suffix).consul.", .srv).answerTexts == [
+                "SRV 1 1 90 n1.node.other.peer.consul."
+            ])
     }
 
     @Test(arguments: ["alias.service.other.", "alias.node.other.", "service.other.", "other.", ""])

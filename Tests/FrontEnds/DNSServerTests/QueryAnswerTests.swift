@@ -30,6 +30,13 @@ struct QueryAnswerTests {
         #expect(try await self.catalog().ask(name, .aaaa).isEmptyButKnown)
     }
 
+    @Test(arguments: ["eu.web.query.consul.", "_eu.web._tcp.query.consul."])
+    func theNameOfAQueryMayHaveDots(_ name: String) async throws {
+        var catalog = try self.catalog()
+        try catalog.query("eu.web") { _ in }
+        #expect(try await catalog.ask(name, .a).answerTexts.contains("A 10.0.0.1"))
+    }
+
     @Test(arguments: ["none.query.consul.", "web.query.dc2.consul.", "x.web.query.consul.", "empty.query.consul."])
     func aQueryWithoutAnInstanceIsNXDOMAIN(_ name: String) async throws {
         var catalog = try self.catalog()

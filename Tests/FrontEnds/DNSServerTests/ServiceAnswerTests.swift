@@ -49,7 +49,7 @@ struct ServiceAnswerTests {
             "admin.port.db.service.consul.", "ADMIN.port.db.service.dc1.consul.", "db.service.Admin.port.consul.",
             "_db._tcp.service.admin.port.consul.", "db.service.admin.port.dc1.consul.",
             "v1.db.service.admin.port.default.ns.dc1.dc.consul.",
-            "db.service.query.port.consul.",
+            "db.service.query.port.consul.", "db.service.dc1.DC.admin.port.consul.",
         ] {
             #expect(try await catalog.ask(name, .a).answerTexts == ["A 10.0.0.1"])
             #expect(try await catalog.ask(name, .srv).answerTexts == ["SRV 1 1 90 n1.node.dc1.consul."])
