@@ -109,9 +109,11 @@ public struct ServerStates: Codable, Sendable {
         public var Healthy: Bool
         @WriteOnly var StableSince: String?
         public var Status: String?
-        @WriteOnly var Meta: JSONPiece?
+        var Meta: JSONPiece?
         /// The server's intended role.
         public var NodeType: String? = "voter"
+
+        public var meta: [String: String] { (self.Meta?.value.fields ?? [:]).compactMapValues { $0.text } }
     }
 
     public var Healthy: Bool

@@ -178,12 +178,21 @@ struct IntentionCreate: AsyncParsableCommand {
         }
     }
 
+    /// `default/web` and `default/default/web` name the namespace and the partition of `web`.
+    private static func service(_ text: String) -> String {
+        for prefix in ["default/default/", "default/"] where text.hasPrefix(prefix) {
+            return String(text.dropFirst(prefix.count))
+        }
+        return text
+    }
+
     private func fromFlags() throws -> Data {
         guard self.arguments.count == 2 else {
             throw CommandFailure("Error: Must specify two arguments: source and destination")
         }
         var fields: [String: Any] = [
-            "SourceName": self.arguments[0], "DestinationName": self.arguments[1], "SourceType": "consul",
+            "SourceName": Self.service(self.arguments[0]), "DestinationName": Self.service(self.arguments[1]),
+            "SourceType": "consul",
             "Action": self.deny ? "deny" : "allow",
         ]
         if !self.meta.isEmpty {

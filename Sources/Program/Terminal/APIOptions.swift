@@ -78,6 +78,13 @@ public struct APIOptions: ParsableArguments, Sendable {
     @Option(name: .customLong("format"), help: .init("pretty or json.", valueName: "form"))
     public var format: OutputFormat = .pretty
 
+    /// Consul prefers the file. Released versions prefer `-token`, so a change would give scripts other permissions.
+    public mutating func validate() throws {
+        if self.token?.isEmpty == false, self.tokenFile?.isEmpty == false {
+            Output.error("Warning: -token-file has no effect beside -token")
+        }
+    }
+
     /// A client for the agent that these options and the environment specify.
     public func client(sendsToken: Bool = true) throws -> APIClient {
         let environment = CommandEnvironment.process

@@ -7,10 +7,15 @@ public struct FlagCondition: Sendable {
     public let needed: [String]
     /// Each of these takes the effect away.
     public let overriding: [String]
+    /// Each of these gives the effect back.
+    private let restoring: [String]
 
-    private init(_ command: String, _ flags: String..., needs: [String] = [], yieldsTo: [String] = []) {
+    private init(
+        _ command: String, _ flags: String..., needs: [String] = [], yieldsTo: [String] = [], unless: [String] = []
+    ) {
         self.command = command.split(separator: " ").map(String.init)
         (self.flags, self.needed, self.overriding) = (flags, needs, yieldsTo)
+        self.restoring = unless
     }
 
     public static let all: [FlagCondition] = [
@@ -24,7 +29,8 @@ public struct FlagCondition: Sendable {
         Self("intention create", "allow", "deny", "meta", yieldsTo: ["file"]),
         Self("kv delete", "modify-index", needs: ["cas"]),
         Self("kv get", "separator", needs: ["keys"]),
-        Self("kv get", "base64", "detailed", "recurse", yieldsTo: ["keys"]),
+        Self("kv get", "base64", yieldsTo: ["keys"]),
+        Self("kv get", "detailed", yieldsTo: ["keys"], unless: ["recurse"]),
         Self("kv get", "raw", yieldsTo: ["keys", "recurse", "detailed"]),
         Self("kv put", "modify-index", needs: ["cas"]),
         Self("kv put", "session", needs: ["acquire", "release"]),
@@ -48,6 +54,7 @@ public struct FlagCondition: Sendable {
     }
 
     private func breach(by given: Set<String>) -> String? {
+        if self.restoring.contains(where: given.contains) { return nil }
         if let other = self.overriding.first(where: given.contains) { return "beside -\(other)" }
         if self.needed.isEmpty || self.needed.contains(where: given.contains) { return nil }
         return "without -" + self.needed.joined(separator: " or -")

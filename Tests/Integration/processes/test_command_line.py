@@ -98,6 +98,37 @@ def test_the_catalog():
     expect("services deregister -id w1", "Deregistered service: w1\n")
 
 
+@pytest.mark.parametrize(("address", "is_warned"), [("db:80", True), ("[::1]:80", True), ("::1", False), ("db", False)])
+def test_a_port_in_the_address_of_a_service_causes_a_warning(address, is_warned):
+    warning = containing("contains a port") if is_warned else ""
+    expect(f"services register -name far -address {address}", "Registered service: far\n", warning)
+    expect("services deregister -id far")
+
+
+def test_keys_with_recurse_lists_every_level_without_values():
+    expect("kv put deep/a/b secret")
+    expect("kv get -keys deep/", "deep/a/\n", "")
+    expect("kv get -keys -recurse deep/", "deep/a/b\n", "")
+    expect("kv get -keys -recurse -separator=/ deep/", "deep/a/\n", "")
+    details = expect("kv get -keys -recurse -detailed deep/", containing("Key              deep/a/b\n"), "")
+    assert "secret" not in details
+    expect("kv delete -recurse deep")
+
+
+def test_a_new_intention_may_name_the_default_namespace_and_partition():
+    expect("intention create default/one default/default/two", "Created: one => two (allow)\n")
+    expect("intention delete one two", "Intention deleted.\n")
+
+
+def test_a_token_file_beside_a_token_causes_a_warning():
+    warning = "Warning: -token-file has no effect beside -token\n"
+    expect("catalog datacenters -token a -token-file missing", "dc1\n", warning)
+
+
+def test_the_state_of_autopilot_has_the_metadata_of_each_server():
+    assert expect("operator autopilot state").count('      Meta\n         "') == 3
+
+
 def test_services_from_files(folder):
     (folder / "web.json").write_text('{"service": {"name": "db", "enable_tag_override": true, "meta": {"a_b": "c"}}}')
     expect("services register web.json", "Registered service: db\n")

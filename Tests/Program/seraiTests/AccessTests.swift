@@ -127,6 +127,13 @@ struct AccessKindTests {
         #expect(Self.failure { try AccessKind.policy.id(beginning: text, of: Self.policies) } == answer)
     }
 
+    @Test(arguments: ["global-management", "builtin/global-read-only"])
+    func theNameOfABuiltInPolicyStandsForItsID(name: String) {
+        let all = Self.policies + [AccessObject(["ID": .string("0d"), "Name": .string(name)])]
+        #expect(Self.failure { try AccessKind.policy.id(beginning: name, of: all) } == "0d")
+        #expect(Self.failure { try AccessKind.role.id(beginning: name, of: all) }.hasPrefix("No such role"))
+    }
+
     @Test(
         "A name is found as it is; an unknown one names the nearest",
         arguments: [

@@ -66,8 +66,11 @@ public enum AccessKind: String {
         "No \(self.rawValue) has the \(self.idField) \(APIClient.shortened(id))" + self.advice
     }
 
-    /// Finds the only object whose id begins with `text`.
+    /// Finds the only object whose id begins with `text`. The name of a built-in policy stands for its id.
     public func id(beginning text: String, of all: [AccessObject]) throws -> String {
+        if self == .policy, text == "global-management" || text == "builtin/global-read-only" {
+            return try self.id(named: text, of: all)
+        }
         let found = all.map { $0[self.idField] }.filter { $0.lowercased().hasPrefix(text.lowercased()) }
         if found.count == 1 { return found[0] }
         if found.isEmpty {

@@ -106,9 +106,20 @@ struct ServicesRegister: AsyncParsableCommand {
                 .PUT, "/v1/agent/service/register", body: Array(definition.json.utf8),
                 failing: "Error registering service \"\(name)\""
             ).showWarning()
+            if let address = definition.text(ofField: "address"), Self.hasPort(address) {
+                Output.error("Warning: the address \(address) contains a port. Clients take all of it for a host name")
+            }
             self.api.showStep("Registered service: \(name)")
         }
         self.api.showAllDone()
+    }
+
+    /// True for `host:80` and `[::1]:80`, but not for `::1`.
+    private static func hasPort(_ address: String) -> Bool {
+        guard let colon = address.lastIndex(of: ":"), UInt16(address[address.index(after: colon)...]) != nil else {
+            return false
+        }
+        return address.firstIndex(of: ":") == colon || address[..<colon].last == "]"
     }
 
     private func fromFlags() throws -> HCLValue? {

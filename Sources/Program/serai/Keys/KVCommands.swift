@@ -56,7 +56,9 @@ struct KVGet: AsyncParsableCommand {
     @Flag(name: .customLong("keys"), help: "List the keys under the prefix.") var keys = false
     @Flag(name: .customLong("recurse"), help: "Show all keys under the prefix.") var recurse = false
     @Flag(name: .customLong("raw"), help: "Print only the value, without a newline at the end.") var raw = false
-    @Option(name: .customLong("separator"), help: "List keys only up to this separator.") var separator = "/"
+    @Option(
+        name: .customLong("separator"), help: "List keys only up to this separator; / by default, none with -recurse.")
+    var separator: String?
     @Argument(help: .init("Key or prefix.", valueName: "key")) var arguments: [String] = []
 
     func run() async throws {
@@ -64,8 +66,10 @@ struct KVGet: AsyncParsableCommand {
         if key.isEmpty, !self.keys, !self.recurse { throw CommandFailure("Error! Missing KEY argument") }
         let client = try self.api.client()
         var query: [(String, String?)] = []
-        if self.keys {
-            query = [("keys", nil), ("separator", self.separator)]
+        let needsOnlyNames: Bool = self.keys && !(self.recurse && self.detailed && self.api.format != .json)
+        if needsOnlyNames {
+            let separator: String = self.separator ?? (self.recurse ? "" : "/")
+            query = [("keys", nil), ("separator", separator)]
         } else if self.recurse {
             query = [("recurse", nil)]
         }
@@ -82,7 +86,7 @@ struct KVGet: AsyncParsableCommand {
             try answer.demandSuccess(failing: "Error querying agent")
         }
         if self.api.format == .json { return Output.line(answer.text) }
-        if self.keys { return try answer.decoded([String].self).map(Output.name).forEach(Output.line) }
+        if needsOnlyNames { return try answer.decoded([String].self).map(Output.name).forEach(Output.line) }
         let entries = try answer.decoded([KVRow].self)
         if self.recurse { self.showAll(entries) } else if let entry = entries.first { self.show(entry) }
     }
@@ -105,12 +109,13 @@ struct KVGet: AsyncParsableCommand {
     }
 
     private func details(_ entry: KVRow) -> String {
-        Output.table([
+        var rows: [[String]] = [
             ["CreateIndex", "    \(entry.CreateIndex)"], ["Flags", "    \(entry.Flags)"], ["Key", "    \(entry.Key)"],
             ["LockIndex", "    \(entry.LockIndex)"], ["ModifyIndex", "    \(entry.ModifyIndex)"],
             ["Session", "    \(entry.Session ?? "-")"],
-            ["Value", "    \(String(decoding: self.shown(entry), as: UTF8.self))"],
-        ])
+        ]
+        if !self.keys { rows.append(["Value", "    \(String(decoding: self.shown(entry), as: UTF8.self))"]) }
+        return Output.table(rows)
     }
 }
 

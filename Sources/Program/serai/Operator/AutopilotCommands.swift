@@ -142,7 +142,14 @@ struct AutopilotState: AsyncParsableCommand {
             """)
         for voter in state.voters { Output.line("   \(voter)") }
         Output.line("Servers:")
-        for (id, server) in state.Servers.pairs { Output.line(self.text(id, server)) }
+        for (id, server) in state.Servers.pairs {
+            Output.line(self.text(id, server))
+            let meta: [String: String] = server.meta
+            if !meta.isEmpty { Output.line("      Meta") }
+            for (key, value) in meta.sorted(by: { $0.key < $1.key }) {
+                Output.line("         \(key.debugDescription): \(value.debugDescription)")
+            }
+        }
     }
 
     private func text(_ id: String, _ server: ServerStates.Server) -> String {
