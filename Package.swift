@@ -290,7 +290,7 @@ let modules: [Module] = [
         path: "Cluster/AutoConfig",
         imports: [
             "Units", "Filter", "Protocol", "Registry", "AccessPolicy", "Certificates", "Transport", "IdentityProviders",
-            "ClusterAPI", "Audit", "Admission", "Authentication",
+            "ClusterAPI", "Audit", "Admission", "Authentication", "Threads",
         ],
         products: [logging], optimized: false),
     Module(

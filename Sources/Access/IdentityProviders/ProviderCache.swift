@@ -1,3 +1,5 @@
+import Threads
+
 /// Caches what a provider publishes. Many logins at once cause one request.
 actor ProviderCache {
     typealias Load = @Sendable () async throws(IdentityError) -> ProviderFacts
@@ -11,15 +13,14 @@ actor ProviderCache {
     private var failure: IdentityError?
     private var running: Task<Void, Never>?
     /// The logins that wait for `running`.
-    private var waiting = 0
-    private let mostWaiting: Int
+    private let waiting: Quota
 
     init(
         _ settings: Renewal.Settings, mostWaiting: Int, clock: @escaping @Sendable () -> Duration,
         report: @escaping @Sendable (IdentityError?) -> Void, load: @escaping Load
     ) {
         self.renewal = Renewal(settings)
-        self.mostWaiting = mostWaiting
+        self.waiting = Quota(limit: 2 * mostWaiting)
         self.clock = clock
         self.report = report
         self.load = load
@@ -37,10 +38,10 @@ actor ProviderCache {
             self.renew()
             if let known { return known }
         case .renewFirst:
-            guard self.waiting < self.mostWaiting else { throw .busy }
-            self.waiting += 1
+            let owner: Owner = Owner.current ?? Owner(address: "")
+            guard let slot: Quota.Reservation = self.waiting.reserve(for: owner) else { throw .busy }
             await self.renew().value
-            self.waiting -= 1
+            withExtendedLifetime(slot) {}
         case .refuse: break
         }
         guard let cached = self.cached, !self.renewal.isOver(now: self.clock()) else {

@@ -7,6 +7,7 @@ import ClusterAPI
 import Logging
 import Protocol
 import Synchronization
+import Threads
 import Transport
 import Units
 
@@ -75,7 +76,7 @@ public final class NodeAdmission: Sendable {
         do throws(Refusal) {
             guard let node else { throw Refusal(text: "the node's name or id is not valid") }
             guard request.role == node.role.rawValue else { throw Refusal(text: "a JWT admits only client agents") }
-            try await self.check(introduction, of: node)
+            if let refusal = await self.refusal(of: introduction, by: node, from: address) { throw refusal }
             guard let key = KeyHash(inRequest: Array(request.csrDer)), key.nodeID == node.nodeID else {
                 throw Refusal(text: "the node's id does not belong to its key")
             }
@@ -86,6 +87,14 @@ public final class NodeAdmission: Sendable {
         } catch {
             event.outcome = .refused
             return self.refuse(error, event)
+        }
+    }
+
+    /// The address is charged while the JWT waits for the provider's keys.
+    private func refusal(of introduction: JoinJWT, by node: NodeIdentity, from address: String) async -> Refusal? {
+        await Owner.$current.withValue(Owner(address: address)) { () async -> Refusal? in
+            do throws(Refusal) { try await self.check(introduction, of: node) } catch { return error }
+            return nil
         }
     }
 

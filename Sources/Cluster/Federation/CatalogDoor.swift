@@ -54,7 +54,7 @@ struct CatalogDoor: Sendable {
         if let denial = ViewGrant.denial(of: view, by: AccessMode(rawValue: request.target), at: self.links.access) {
             return .failure(.denied, denial)
         }
-        let response: PeerResponse = await self.links.ports.answer(view: view)
+        let response: PeerResponse = await self.links.ports.answer(view: view, from: datacenter)
         guard response.error.isEmpty else { return response }
         guard let body: [UInt8] = try? response.view.serializedBytes() else {
             return .failure(.tooLarge, "there are too many rows")

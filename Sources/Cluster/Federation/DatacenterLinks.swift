@@ -18,7 +18,7 @@ public protocol FederationPorts: ServerAPI {
     var ownServers: [DatacenterStatus.Server] { get }
     func pool(for trust: LinkTrust) -> PeerPool
     /// Answers as it does for an agent.
-    func answer(view request: PeerViewRequest) async -> PeerResponse
+    func answer(view request: PeerViewRequest, from datacenter: String) async -> PeerResponse
 }
 
 /// A server's links to other datacenters. Each server keeps its own connections. The leader also stores what the others say of

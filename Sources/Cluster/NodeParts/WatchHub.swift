@@ -1,6 +1,7 @@
 import NIOCore
 import Registry
 import Synchronization
+import Threads
 import Units
 
 /// Wakes blocking queries. A watch names keys or prefixes, and a change wakes the watches that cover its key.
@@ -49,8 +50,10 @@ public final class WatchHub: Sendable {
     private let state = Mutex(State())
     private let eventLoop: any EventLoop
     private let watchersMax: Int
+    /// The watches for the views of other nodes. The rest of the hub is for blocking queries and the cluster's own waits.
+    public let views = Quota(limit: 500_000)
 
-    public init(eventLoop: any EventLoop, watchersMax: Int = 500_000) {
+    public init(eventLoop: any EventLoop, watchersMax: Int = 750_000) {
         self.eventLoop = eventLoop
         self.watchersMax = watchersMax
     }

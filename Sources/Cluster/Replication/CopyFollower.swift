@@ -15,7 +15,6 @@ public final class CopyFollower: Sendable {
         /// The check that has not asked the primary yet, and the one before it.
         var nextCheck: Task<Bool?, Never>?
         var lastCheck: Task<Bool?, Never>?
-        var waiting: Int = 0
     }
 
     private let server: any ServerAPI
@@ -25,7 +24,6 @@ public final class CopyFollower: Sendable {
     private let state: Mutex<State> = Mutex(State())
 
     private static let checkTime: Nanoseconds = .seconds(2)
-    private static let waitingMax: Int = 1024
     /// A copy counts as behind when it was not confirmed for this long.
     private static let currentFor: Nanoseconds = .seconds(10)
 
@@ -229,12 +227,11 @@ public final class CopyFollower: Sendable {
 
     // MARK: - Each server
 
-    /// Callers share one request, but never one that was sent before they came. Nil as for `check`, or if too many wait.
+    /// Callers share one request, but never one that was sent before they came. Nil as for `check`.
+    /// Each is an open request, which is charged to its sender. A further bound would let one sender lock out new tokens.
     public func catchUp(over link: any PrimaryLink) async -> Bool? {
         let end: Instant = self.surroundings.now() + Self.checkTime
-        let check: Task<Bool?, Never>? = self.state.withLock { state in
-            guard state.waiting < Self.waitingMax else { return nil }
-            state.waiting += 1
+        let check: Task<Bool?, Never> = self.state.withLock { state in
             if let next = state.nextCheck { return next }
             let next: Task<Bool?, Never> = Task.detached(executorPreference: self.surroundings.executor) {
                 [earlier = state.lastCheck] in
@@ -247,8 +244,6 @@ public final class CopyFollower: Sendable {
             (state.nextCheck, state.lastCheck) = (next, next)
             return next
         }
-        guard let check else { return nil }
-        defer { self.state.withLock { $0.waiting -= 1 } }
         return await check.value
     }
 

@@ -29,7 +29,9 @@ extension Server {
         return try datacenters.catalog(of: datacenter)
     }
 
-    public func answer(view request: PeerViewRequest) async -> PeerResponse { await self.agentService.answer(request) }
+    public func answer(view request: PeerViewRequest, from datacenter: String) async -> PeerResponse {
+        await self.agentService.answer(request, from: "datacenter:\(datacenter)")
+    }
 
     public var rpcAddress: String { self.settings.address }
 

@@ -373,7 +373,8 @@ final class AcceptorHandler: ChannelInboundHandler {
                 handler.propose(proposal.envelope, from: peer, reply: reply)
             case .http(let http): handler.answer(http, from: peer, on: context.eventLoop, reply: reply)
             case .leaseKeep(let keep): handler.answer(keep, from: peer).map { self.send($0, to: call) } != nil
-            case .view(let view): handler.answer(view, reply: reply).map { replies.note(for: call, cancel: $0) } != nil
+            case .view(let view):
+                handler.answer(view, from: peer, reply: reply).map { replies.note(for: call, cancel: $0) } != nil
             default: false
             }
         if isTaken { return }

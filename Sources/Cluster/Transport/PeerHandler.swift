@@ -70,7 +70,8 @@ public protocol PeerHandler: Sendable {
 
     /// Holds the request for a view without a task. `reply` must be called once, also after a cancellation.
     /// - Returns: a function that is called when the requester gives up or disconnects. Nil if `handle` should be called.
-    func answer(_ view: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void) -> (@Sendable () -> Void)?
+    func answer(_ view: PeerViewRequest, from peer: NodeIdentity, reply: @escaping @Sendable (PeerResponse) -> Void)
+        -> (@Sendable () -> Void)?
 
     /// Handles any other request. The task is cancelled when the requester gives up or disconnects.
     func handle(_ request: PeerRequest, from peer: NodeIdentity) async -> PeerResponse
@@ -95,9 +96,9 @@ extension PeerHandler {
         reply: @escaping @Sendable (PeerResponse) -> Void
     ) -> Bool { false }
     public func answer(_ keep: PeerLeaseKeep, from peer: NodeIdentity) -> PeerResponse? { nil }
-    public func answer(_ view: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void) -> (
-        @Sendable () -> Void
-    )? { nil }
+    public func answer(
+        _ view: PeerViewRequest, from peer: NodeIdentity, reply: @escaping @Sendable (PeerResponse) -> Void
+    ) -> (@Sendable () -> Void)? { nil }
     public func peerUp(_ peer: RemotePeer) {}
     public func peerDown(_ peer: RemotePeer) {}
 }

@@ -121,6 +121,8 @@ public struct AcceptedPeer: Sendable {
 final class AcceptedConnections: Sendable {
     private struct Connection: Sendable {
         let channel: any Channel
+        /// Held until the peer is known.
+        var slot: Quota.Reservation?
         var peer: AcceptedPeer?
         /// The `greetingCount` after this peer's greeting. Zero before it.
         var greeting: UInt64 = 0
@@ -130,8 +132,6 @@ final class AcceptedConnections: Sendable {
 
     private struct State: Sendable {
         var open: [UInt64: Connection] = [:]
-        /// The number of connections without an identity.
-        var strangers = 0
         var greetingCount: UInt64 = 0
         /// The clusters of the connections that `count` has admitted.
         var clusters: [UInt64: String] = [:]
@@ -142,20 +142,21 @@ final class AcceptedConnections: Sendable {
     let isShutDown = Synchronization.Atomic<Bool>(false)
     private let limit: Int
     /// The limit for connections without a verified certificate, so that they can't take the places of verified peers.
-    private let strangersMax: Int
+    private let strangers: Quota
 
     init(limit: Int, strangersMax: Int) {
         self.limit = limit
-        self.strangersMax = strangersMax
+        self.strangers = Quota(limit: 2 * strangersMax)
     }
 
     /// Nil when there are too many connections.
     func add(_ channel: any Channel) -> UInt64? {
         let number = ConnectionNumbers.next()
+        let owner = Owner(address: channel.remoteAddress?.ipAddress ?? "")
+        guard let slot: Quota.Reservation = self.strangers.reserve(for: owner) else { return nil }
         return self.state.withLockedValue { state in
-            guard state.open.count < self.limit, state.strangers < self.strangersMax else { return nil }
-            state.open[number] = Connection(channel: channel)
-            state.strangers += 1
+            guard state.open.count < self.limit else { return nil }
+            state.open[number] = Connection(channel: channel, slot: slot)
             return number
         }
     }
@@ -172,8 +173,8 @@ final class AcceptedConnections: Sendable {
 
     func identified(_ number: UInt64, as peer: AcceptedPeer) {
         self.state.withLockedValue { state in
-            guard let connection = state.open[number] else { return }
-            if connection.identity == nil { state.strangers -= 1 }
+            guard state.open[number] != nil else { return }
+            state.open[number]?.slot = nil
             state.open[number]?.peer = peer
             state.greetingCount += 1
             state.open[number]?.greeting = state.greetingCount
@@ -194,9 +195,7 @@ final class AcceptedConnections: Sendable {
     func remove(_ number: UInt64) {
         self.state.withLockedValue { state in
             state.clusters[number] = nil
-            if let connection = state.open.removeValue(forKey: number), connection.identity == nil {
-                state.strangers -= 1
-            }
+            state.open[number] = nil
         }
     }
 

@@ -38,7 +38,7 @@ public struct TransportSettings: Sendable, Equatable {
     /// The size of the large responses that wait for all sockets of a listener.
     public var replyQueueBytes: ByteCount = .mebibytes(256)
     public var listenerConnectionsMax: Int = 40_000
-    /// The largest number of these connections that have not been identified yet.
+    /// The largest number of these connections that have not been identified yet, for one address. All share twice as many.
     public var listenerStrangersMax: Int = 2_048
     public var poolConnectionsMax: Int = 256
 

@@ -1,4 +1,5 @@
 import Synchronization
+import Threads
 import Units
 
 /// The settings `limits.request_limits`, `limits.rpc_rate` and `limits.rpc_max_burst`. A rate is in requests per second, and a
@@ -16,7 +17,7 @@ public struct RequestRates: Sendable, Equatable {
     public init() {}
 }
 
-/// A token bucket for each of the configured rates. All callers share them.
+/// Shares each of the configured rates among the callers.
 public final class RateLimiter: Sendable {
     public enum Kind: Int, Sendable, CaseIterable { case read, write, rpc }
 
@@ -28,8 +29,7 @@ public final class RateLimiter: Sendable {
     }
 
     private struct Bucket {
-        var tokens: Double = .infinity
-        var filled: Instant = .start
+        var quota = Quota.Rate()
         var exceeded: UInt64 = 0
     }
 
@@ -52,32 +52,29 @@ public final class RateLimiter: Sendable {
         self.state.withLock { state in
             if state.rates == rates { return }
             state.rates = rates
-            for place in state.buckets.indices { state.buckets[place].tokens = .infinity }
+            for place in state.buckets.indices { state.buckets[place].quota = Quota.Rate() }
             self.hasLimits.store(rates.mode != .disabled || rates.rpc > 0, ordering: .relaxed)
         }
     }
 
-    public func take(_ kind: Kind, at now: Instant) -> Verdict {
+    public func take(_ kind: Kind, for owner: Owner, at now: Instant) -> Verdict {
         self.state.withLock { state in
             let rates: RequestRates = state.rates
             let rate: Double = kind == .rpc ? rates.rpc : kind == .read ? rates.read : rates.write
             if kind == .rpc ? rate <= 0 : rate < 0 || rates.mode == .disabled { return .within }
             // Consul's servers allow the requests of ten seconds at once.
             let burst: Double = kind == .rpc ? Double(rates.rpcBurst) : (10 * rate).rounded(.up)
-            var bucket: Bucket = state.buckets[kind.rawValue]
-            defer { state.buckets[kind.rawValue] = bucket }
-            bucket.tokens = min(bucket.tokens + rate * Double(now.since(bucket.filled).rawValue) / 1e9, burst)
-            bucket.filled = max(bucket.filled, now)
-            if bucket.tokens >= 1 {
-                bucket.tokens -= 1
+            if state.buckets[kind.rawValue].quota.take(for: owner, perSecond: rate, burst: burst, at: now) {
                 return .within
             }
-            bucket.exceeded += 1
+            state.buckets[kind.rawValue].exceeded += 1
             return kind != .rpc && rates.mode == .permissive ? .tolerated : .refused
         }
     }
 
-    public func giveBack(_ kind: Kind) { self.state.withLock { $0.buckets[kind.rawValue].tokens += 1 } }
+    public func giveBack(_ kind: Kind, for owner: Owner) {
+        self.state.withLock { $0.buckets[kind.rawValue].quota.giveBack(for: owner) }
+    }
 
     /// The requests above the rate since the start.
     public func exceeded(_ kind: Kind) -> UInt64 { self.state.withLock { $0.buckets[kind.rawValue].exceeded } }

@@ -100,6 +100,34 @@ import Threads
         for login in logins { #expect(await login.value) }
     }
 
+    @Test func anotherCallerWaitsForTheKeysBesideAGreedyOne() async throws {
+        let mayAnswer = Crowd(running: 0, waiting: 0)
+        var surroundings = IdentityVerifier.Surroundings { _ async throws(IdentityError) in
+            while !mayAnswer.mayEnd.load(ordering: .relaxed) { try? await Task.sleep(for: .milliseconds(2)) }
+            throw .provider("late")
+        }
+        surroundings.limits.waiting = 4
+        let verifier = IdentityVerifier(sealer: Sealer(.generate()), surroundings)
+        var settings = AuthMethodSettings()
+        (settings.kind, settings.keysURL) = (.jwt, "https://id.test")
+        let refusals = await withTaskGroup(of: String.self) { [settings] group in
+            // Each caller sends one login more than its share. Its refusal shows that the others wait.
+            for (address, share) in [("greedy", 4), ("other", 2)] {
+                for _ in 0...share {
+                    group.addTask {
+                        await Owner.$current.withValue(Owner(address: address)) {
+                            await verifier.refusal("eyJhbGciOiJSUzI1NiJ9.e30.", settings)
+                        }
+                    }
+                }
+                _ = await group.next()
+            }
+            mayAnswer.mayEnd.store(true, ordering: .relaxed)
+            return await group.reduce(into: [String]()) { $0.append($1) }
+        }
+        #expect(refusals == Array(repeating: "the identity provider can't be used: late", count: 6))
+    }
+
     @Test func aWaitHasAnEnd() async throws {
         let crowd = Crowd(running: 2, waiting: 4, timeLimit: .milliseconds(1))
         let running = [try await crowd.add(0), try await crowd.add(1)]

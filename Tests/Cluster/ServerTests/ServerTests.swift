@@ -16,6 +16,7 @@ import Replica
 import Server
 import Storage
 import Testing
+import Threads
 import Transport
 import Units
 
@@ -118,6 +119,27 @@ private struct OnlyCallers: ServerServices {
             #expect(await AgentService(server).answer(request).view.unchanged == [4])
             request.applied = .max
             #expect(await AgentService(server).answer(request).view.unchanged.isEmpty)
+        }
+    }
+
+    @Test func aNodeWithTooManyViewsLeavesWatchesToOthers() async throws {
+        try await self.withServer { server in
+            _ = try await self.firstSettings(server)
+            let quota: Quota = server.watches.views
+            let held = (0..<4).compactMap { _ in quota.reserve(quota.limit / 4, for: Owner(address: "greedy")) }
+            let (service, web) = (AgentService(server), ViewTopic.service(named: "web"))
+            var request = PeerViewRequest()
+            (request.kind, request.key, request.waitMs) = (web.kind, .init(web.key), 200)
+            let first: PeerResponse = await service.answer(request, from: "greedy")
+            #expect(first.error.isEmpty)
+            (request.digest, request.index) = (first.view.digest, first.view.index)
+            let refused: PeerResponse = await service.answer(request, from: "greedy")
+            let served: PeerResponse = await service.answer(request, from: "other")
+            #expect(!refused.error.isEmpty)
+            #expect(served.error.isEmpty && served.view.heldNs >= 200_000_000)
+            for _ in 0..<200 where quota.used > quota.limit / 2 { try await Task.sleep(nanoseconds: 10_000_000) }
+            #expect(quota.used == quota.limit / 2)
+            withExtendedLifetime(held) {}
         }
     }
 

@@ -38,7 +38,7 @@ struct AccountTests {
         (rates.mode, rates.write, rates.rpc, rates.rpcBurst) = (.enforcing, 5, 0.5, 3)
         let limiter = RateLimiter(rates)
         func passed(_ kind: RateLimiter.Kind, at time: UInt64) -> Int {
-            (0..<100).count { _ in limiter.take(kind, at: self.second(time)) != .refused }
+            (0..<100).count { _ in limiter.take(kind, for: Owner(address: "a"), at: self.second(time)) != .refused }
         }
         #expect([1, 3, 100].map { passed(.write, at: $0) } == [50, 10, 50])
         #expect([1, 5, 100].map { passed(.rpc, at: $0) } == [3, 2, 3])

@@ -7,6 +7,7 @@ import NodeParts
 import Protocol
 import Registry
 import Synchronization
+import Threads
 import Transport
 import Units
 import Views
@@ -21,6 +22,9 @@ extension AgentService {
     private final class Held: Sendable {
         let request: PeerViewRequest
         let topic: ViewTopic
+        let owner: Owner
+        /// Taken at the first wait. So a node at its limit still gets what needs no wait.
+        let slot: Mutex<Quota.Reservation?> = Mutex(nil)
         let began: Instant
         let deadline: Instant
         let reply: @Sendable (PeerResponse) -> Void
@@ -28,10 +32,10 @@ extension AgentService {
         let state: Mutex<(isCancelled: Bool, looks: Int, endWait: (@Sendable () -> Void)?)> = Mutex((false, 0, nil))
 
         init(
-            _ request: PeerViewRequest, _ topic: ViewTopic, began: Instant, time: Nanoseconds,
+            _ request: PeerViewRequest, _ topic: ViewTopic, owner: Owner, began: Instant, time: Nanoseconds,
             reply: @escaping @Sendable (PeerResponse) -> Void
         ) {
-            (self.request, self.topic, self.reply) = (request, topic, reply)
+            (self.request, self.topic, self.owner, self.reply) = (request, topic, owner, reply)
             (self.began, self.deadline) = (began, began + time)
         }
 
@@ -44,10 +48,11 @@ extension AgentService {
     }
 
     /// Calls `reply` once, on any thread.
+    /// - Parameter node: is charged for the wait.
     /// - Returns: a function to call when the agent no longer waits.
-    public func answer(_ request: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void)
-        -> @Sendable () -> Void
-    {
+    public func answer(
+        _ request: PeerViewRequest, from node: String, reply: @escaping @Sendable (PeerResponse) -> Void
+    ) -> @Sendable () -> Void {
         func refuse(_ kind: FailureKind, _ text: String) -> @Sendable () -> Void {
             reply(.failure(kind, text))
             return {}
@@ -69,19 +74,22 @@ extension AgentService {
             let end: UInt64 = (now + time).rawValue - self.ports.surroundings.random(time.rawValue / 2)
             time = Instant(nanoseconds: end - end % 1_000_000_000).since(now)
         }
+        let owner = Owner(address: node)
         if topic.datacenter != nil {
-            let task: Task<Void, Never> = Task { [time] in reply(await self.answer(request, far: topic, within: time)) }
+            let task: Task<Void, Never> = Task { [time] in
+                reply(await self.answer(request, far: topic, for: owner, within: time))
+            }
             return { task.cancel() }
         }
-        let held: Held = Held(request, topic, began: now, time: time, reply: reply)
+        let held: Held = Held(request, topic, owner: owner, began: now, time: time, reply: reply)
         self.goOn(held)
         return { held.cancel() }
     }
 
     /// Answers a view request, for a caller with a task.
-    public func answer(_ request: PeerViewRequest) async -> PeerResponse {
+    public func answer(_ request: PeerViewRequest, from node: String = "") async -> PeerResponse {
         let answers = AsyncStream.makeStream(of: PeerResponse.self)
-        let cancel: @Sendable () -> Void = self.answer(request) { answers.continuation.yield($0) }
+        let cancel: @Sendable () -> Void = self.answer(request, from: node) { answers.continuation.yield($0) }
         for await answer in answers.stream { return answer }
         cancel()
         return Self.stopping
@@ -146,6 +154,10 @@ extension AgentService {
         throws(ClusterError)
     {
         if self.ports.isStopping { throw .shuttingDown }
+        if held.slot.withLock({ $0 == nil }) {
+            let slot: Quota.Reservation = try self.reserveWait(for: held.owner)
+            held.slot.withLock { $0 = slot }
+        }
         let left: Nanoseconds = held.deadline.since(self.ports.surroundings.now())
         guard let end = self.ports.watches.watch(watch, after: index, timeout: left, wake: { self.goOn(held) }) else {
             throw .overloaded(leaderOnly: false)
@@ -155,6 +167,11 @@ extension AgentService {
             return state.isCancelled
         }
         if isCancelled { end() }
+    }
+
+    private func reserveWait(for owner: Owner) throws(ClusterError) -> Quota.Reservation {
+        guard let slot = self.ports.watches.views.reserve(for: owner) else { throw .overloaded(leaderOnly: false) }
+        return slot
     }
 
     private enum Finding {
@@ -195,7 +212,8 @@ extension AgentService {
     }
 
     /// Passes on this server's view of another datacenter. Only a refusal makes the agent drop its rows.
-    private func answer(_ request: PeerViewRequest, far topic: ViewTopic, within time: Nanoseconds) async
+    private func answer(_ request: PeerViewRequest, far topic: ViewTopic, for owner: Owner, within time: Nanoseconds)
+        async
         -> PeerResponse
     {
         let began: Instant = self.ports.surroundings.now()
@@ -205,6 +223,8 @@ extension AgentService {
                 switch try await self.look(at: topic, of: node, request, since: began, until: began + time) {
                 case .answer(let response): return response
                 case .wait(_, let seen):
+                    let slot: Quota.Reservation = try self.reserveWait(for: owner)
+                    defer { withExtendedLifetime(slot) {} }
                     // Each look keeps the server's view in use.
                     let left: Nanoseconds = min((began + time).since(self.ports.surroundings.now()), .seconds(300))
                     try await node.waitForChange(of: topic, after: seen, timeout: left)

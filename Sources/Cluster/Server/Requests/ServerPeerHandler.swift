@@ -52,8 +52,10 @@ struct ServerPeerHandler: PeerHandler {
         self.server.renewLease(keep, from: peer)
     }
 
-    func answer(_ view: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void) -> (@Sendable () -> Void)? {
-        self.server.agentService.answer(view, reply: reply)
+    func answer(_ view: PeerViewRequest, from peer: NodeIdentity, reply: @escaping @Sendable (PeerResponse) -> Void)
+        -> (@Sendable () -> Void)?
+    {
+        self.server.agentService.answer(view, from: peer.name, reply: reply)
     }
 
     func sign(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {
@@ -94,7 +96,7 @@ struct ServerPeerHandler: PeerHandler {
                 ? await self.server.keyRotation.answer(keys, from: peer.nodeID)
                 : .failure(.denied, "only servers may send this request")
         case .nodeCatalog(let request): await self.server.answer(request)
-        case .view(let request): await self.server.agentService.answer(request)
+        case .view(let request): await self.server.agentService.answer(request, from: peer.name)
         case .outputs(let report): self.server.note(report, from: peer)
         case .sessionRenew, .leaseReport, .joinCluster, .raftAdmin, .probe, .prepare:
             peer.role == .server

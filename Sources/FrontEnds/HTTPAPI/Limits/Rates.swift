@@ -30,11 +30,11 @@ extension HTTPAPI {
     /// Many routes check permissions only in their handlers. A caller that is refused there has not used the rates of others.
     func giveBackRates(of request: APIRequest, isWrite: Bool? = nil) {
         guard request.received.isRated.exchange(false, ordering: .relaxed), self.forwarder == nil else { return }
-        self.rateLimiter.giveBack(isWrite ?? request.mayChange ? .write : .read)
+        self.rateLimiter.giveBack(isWrite ?? request.mayChange ? .write : .read, for: request.owner)
     }
 
     private func isRefused(_ request: APIRequest, by kind: RateLimiter.Kind) -> Bool {
-        switch self.rateLimiter.take(kind, at: self.surroundings.now()) {
+        switch self.rateLimiter.take(kind, for: request.owner, at: self.surroundings.now()) {
         case .within: return false
         case .tolerated:
             if self.limitWarnings.isDue() {

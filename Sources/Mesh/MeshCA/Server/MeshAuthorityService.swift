@@ -4,6 +4,7 @@ import Logging
 import Protocol
 import Registry
 import Synchronization
+import Threads
 import Units
 
 /// The mesh's CA on each server. Every server has the cluster's key, so it can read the CA from the replicated state and sign
@@ -142,11 +143,11 @@ public final class MeshAuthorityService: Sendable {
     /// Signs a certificate request. The caller must have checked that the requester is entitled to it. This needs no leader.
     ///
     /// - Parameter hosts: the service's names for clients outside the mesh, in addition to its own name.
-    /// - Throws: `.overloaded` when this server has reached its limit of signatures per second; `.refused` with 400
+    /// - Throws: `.overloaded` when the owner has used up its share of the signatures per second; `.refused` with 400
     ///   when the request is invalid.
     public func sign(
         csrDER: [UInt8], uri: (_ trustDomain: String) -> String, service: String, hosts: [String] = [],
-        listener: ServedNames? = nil
+        listener: ServedNames? = nil, for owner: Owner
     ) async throws(ClusterError) -> (leaf: MeshSignedLeaf, uri: String) {
         guard let registry = self.cluster.currentView?.registry else { throw .noLeader }
         var document = registry.document(MeshAuthorityState.kind, MeshAuthorityState.name).value
@@ -155,7 +156,7 @@ public final class MeshAuthorityService: Sendable {
         let open = try self.opened(document)
         guard let issuer = open.issuer else { throw .noLeader }
         let now = self.surroundings.now()
-        guard self.allowance.withLock({ $0.spend(open.settings.requestsPerSecond, at: now) }) else {
+        guard self.allowance.withLock({ $0.spend(open.settings.requestsPerSecond, for: owner, at: now) }) else {
             throw .overloaded(leaderOnly: false)
         }
         let uri = uri(issuer.trustDomain)
@@ -440,25 +441,15 @@ extension ClusterError {
     }
 }
 
-/// Limits the number of signatures per second. After a pause, that many may follow at once.
+/// Limits the number of signatures per second. After a pause, one owner may have that many at once.
 public struct SigningAllowance: Sendable {
-    private var left = 0.0
-    private var last: Instant?
+    private var quota = Quota.Rate()
 
     public init() {}
 
     /// - Parameter rate: the limit per second. 0 for no limit.
-    public mutating func spend(_ rate: Double, at now: Instant) -> Bool {
+    public mutating func spend(_ rate: Double, for owner: Owner, at now: Instant) -> Bool {
         if rate <= 0 { return true }
-        let most = max(1, rate)
-        if let last {
-            self.left = min(most, self.left + Double(now.since(last).rawValue) / 1e9 * rate)
-        } else {
-            self.left = most
-        }
-        self.last = now
-        if self.left < 1 { return false }
-        self.left -= 1
-        return true
+        return self.quota.take(for: owner, perSecond: rate, burst: max(1, rate), at: now)
     }
 }

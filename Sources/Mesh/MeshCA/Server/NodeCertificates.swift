@@ -3,6 +3,7 @@ import Certificates
 import ClusterAPI
 import MeshPolicy
 import Registry
+import Threads
 import Units
 
 /// Decides on a server which certificates one node may have, and gives them out. The node is a client agent that has proven
@@ -43,15 +44,18 @@ public struct NodeCertificates: Sendable {
         let unknown = ClusterError.refused(
             .denied, "no service \"\(service)\" is registered on node \"\(self.node)\"")
         guard let services = self.services(in: registry) else { throw unknown }
+        var owner = Owner(address: "", node: self.node)
         if !Self.speaks(services, for: service, registry) {
             guard let token else { throw unknown }
             try await self.require(token, from: sender, for: service)
+            // A program can ask for any number of names. It must not use up the share of the node's proxies.
+            owner = Owner(token: token, address: "unregistered", node: self.node)
         }
         let datacenter = self.server.identity.datacenter
         let signed = try await authority.sign(
             csrDER: [UInt8](wanted.request),
             uri: { ServiceIdentity(trustDomain: $0, datacenter: datacenter, service: service).uri },
-            service: service, hosts: self.hosts(of: service, services, registry))
+            service: service, hosts: self.hosts(of: service, services, registry), for: owner)
         authority.note(signed.leaf, of: service, onNode: self.node)
         return MeshSignAnswer(leaf: signed.leaf, identity: signed.uri, index: registry.shownIndex)
     }
@@ -76,7 +80,7 @@ public struct NodeCertificates: Sendable {
         }
         let signed: (leaf: MeshSignedLeaf, uri: String) = try await authority.sign(
             csrDER: [UInt8](wanted.request), uri: { "spiffe://\($0)/agent/client/dc/\(datacenter)/id/\(self.node)" },
-            service: "", listener: names)
+            service: "", listener: names, for: Owner(address: "", node: self.node))
         return MeshSignAnswer(leaf: signed.leaf, identity: signed.uri, index: registry.shownIndex)
     }
 
