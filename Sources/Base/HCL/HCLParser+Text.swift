@@ -106,6 +106,7 @@ extension HCLParser {
             throw self.cursor.error("\(self.cursor.here) after <<", expected: "a word such as EOF")
         }
         let marker = Array(self.word().utf8)
+        while self.cursor.accept(UInt8(ascii: " ")) || self.cursor.accept(UInt8(ascii: "\t")) {}
         _ = self.cursor.accept(UInt8(ascii: "\r"))
         guard self.cursor.accept(UInt8(ascii: "\n")) else {
             throw self.cursor.error("\(self.cursor.here) after the heredoc's word", expected: "the end of the line")

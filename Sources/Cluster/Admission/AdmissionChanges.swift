@@ -182,7 +182,7 @@ public struct AdmissionChanges: Sendable {
 extension Ledger {
     /// Returns the records that would shut out the nodes with this name or UUID.
     public func candidates(for text: String, servers: [PeerMember], at time: UInt64, namesMax: Int) -> [ShutOut] {
-        let wanted = text.asciiLowercased
+        let wanted = self.registry.ownID(for: text).asciiLowercased
         let joins = self.all(Join.self)
         let entry = self.registry.node(named: text).value ?? self.registry.node(withID: wanted).value
         var known = servers.map { Newcomer(name: $0.name, id: NodeID($0.id), role: .server) }

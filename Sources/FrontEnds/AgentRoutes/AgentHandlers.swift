@@ -53,7 +53,7 @@ struct AgentHandlers {
             writer.field("Datacenter", identity.datacenter)
             writer.field("PrimaryDatacenter", api.cluster.primaryDatacenter ?? identity.datacenter)
             writer.field("NodeName", identity.nodeName)
-            writer.field("NodeID", identity.nodeUUID)
+            writer.field("NodeID", description.chosenID ?? identity.nodeUUID)
             writer.field("Revision", description.revision)
             writer.field("Server", identity.role == .server)
             writer.field("Version", description.version)
@@ -76,7 +76,7 @@ struct AgentHandlers {
             writer.field("Datacenter", identity.datacenter)
             writer.field("PrimaryDatacenter", api.cluster.primaryDatacenter ?? identity.datacenter)
             writer.field("NodeName", identity.nodeName)
-            writer.field("NodeID", identity.nodeUUID)
+            writer.field("NodeID", description.chosenID ?? identity.nodeUUID)
             writer.field("BindAddr", description.bindAddress)
             writer.object("Logging") { $0.field("LogLevel", description.logLevel) }
             writer.field("AdvertiseAddrLAN", identity.advertiseAddress)

@@ -5,6 +5,7 @@ import HTTPAPI
 import JSON
 import LocalAgent
 import Protocol
+import Registry
 import Units
 
 /// `/v1/operator/…` (see Consul's API documentation, "Snapshot" and "Operator").
@@ -23,8 +24,13 @@ enum OperatorHandlers {
         .json(request, encoding: RaftPeers(try await self.status(api)))
     }
 
+    /// `?id` may be a server's `node_id`.
+    private static func serverID(in request: APIRequest, _ api: HTTPAPI) -> String {
+        api.newestState?.ownID(for: request.query["id"]) ?? request.query["id"]
+    }
+
     static func removePeer(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let id = request.query["id"]
+        let id: String = self.serverID(in: request, api)
         let address = request.query["address"]
         if id.isEmpty && address.isEmpty {
             throw APIError(
@@ -55,7 +61,7 @@ enum OperatorHandlers {
     static func transferLeader(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var admin = PeerRaftAdmin()
         admin.kind = .transfer
-        let id = request.query["id"]
+        let id: String = self.serverID(in: request, api)
         if !id.isEmpty {
             let servers = ServerHealth.all(try await self.status(api))
             guard let target = servers.first(where: { $0.member.isCalled(id) && $0.isVoter }) else {

@@ -16,7 +16,7 @@ enum UIHandlers {
         return try await api.read(request, { $0.wholeNodes }) { nodes, mark in
             .json(request, mark: mark, capacity: nodes.count * 1024) { writer in
                 writer.array(nodes.map { request.peer.isEmpty ? api.newest($0) : $0 }.filtered(by: filter)) {
-                    $0.wholeNode($1)
+                    $0.wholeNode($1, peer: request.peer)
                 }
             }
         }
@@ -28,7 +28,7 @@ enum UIHandlers {
         return try await api.read(request, { $0.wholeNode(name) }) { node, mark throws(APIError) in
             guard let node else { return APIResponse(status: 404) }
             return .json(request, mark: mark, capacity: 4096) {
-                $0.wholeNode(request.peer.isEmpty ? api.newest(node) : node)
+                $0.wholeNode(request.peer.isEmpty ? api.newest(node) : node, peer: request.peer)
             }
         }
     }
@@ -157,10 +157,11 @@ extension ServiceInstance {
 }
 
 extension JSONWriter {
-    fileprivate mutating func wholeNode(_ whole: WholeNode) {
+    fileprivate mutating func wholeNode(_ whole: WholeNode, peer: String) {
         self.object { writer in
-            writer.field("ID", whole.node.id)
+            writer.field("ID", whole.node.shownID)
             writer.field("Node", whole.node.name)
+            writer.optionalField("PeerName", peer)
             writer.field("Address", whole.node.address)
             writer.field("TaggedAddresses") { $0.map(whole.node.taggedAddresses) }
             writer.field("Meta") { $0.map(whole.node.meta) }

@@ -51,7 +51,7 @@ extension Registry {
 
 extension FilterSchema<WholeNode> {
     static let wholeNode = FilterSchema([
-        "ID": .string { $0.node.id },
+        "ID": .string { $0.node.shownID },
         "Node": .string { $0.node.name },
         "Address": .string { $0.node.address },
         "TaggedAddresses": .map { $0.node.taggedAddresses },

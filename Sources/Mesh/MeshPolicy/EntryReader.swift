@@ -36,7 +36,7 @@ struct EntryReader {
             } else if let name = Self.scopeNames.first(where: { $0.asciiLowercased == field.name.asciiLowercased }) {
                 scopes[name] = try Self.scope(field, at: path)
             } else if !path.isEmpty || !Self.ignoredNames.contains(field.name.asciiLowercased) {
-                if self.skipsBlanks, field.value.isBlank {
+                if self.skipsBlanks, Self.isUnset(field.value) {
                     if self.skipped.count < Self.mostShown { self.skipped.append(path + field.name) }
                     continue
                 }
@@ -66,6 +66,11 @@ struct EntryReader {
         throw .malformed(
             "invalid config key \(quote(path + field.name)): namespaces, partitions and sameness groups are Consul Enterprise features"
         )
+    }
+
+    /// Go's clients write a duration of zero as "0s".
+    private static func isUnset(_ value: HCLValue) -> Bool {
+        value.isZero || value.content == .text("0s") || value.fields?.allSatisfy { Self.isUnset($0.value) } == true
     }
 
     /// Ignores case and underscores.

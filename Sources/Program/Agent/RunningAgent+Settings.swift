@@ -11,6 +11,7 @@ import HealthChecks
 import LocalAgent
 import Logging
 import MeshPolicy
+import Registry
 import Replica
 import Server
 import Sockets
@@ -156,6 +157,7 @@ extension RunningAgent {
         meta["consul-network-segment"] = ""
         meta["consul-version"] = SeraiVersion.ofConsul
         meta[SeraiVersion.metaKey] = SeraiVersion.number
+        meta[Node.chosenIDKey] = configuration.chosenID
         if !configuration.server, configuration.advertisedReconnectTimeout > .zero {
             meta[SilentAgents.metaKey] = GoDuration.format(configuration.advertisedReconnectTimeout)
         }

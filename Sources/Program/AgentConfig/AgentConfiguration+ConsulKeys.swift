@@ -92,9 +92,10 @@ extension ConfigurationKeys {
     ]
 
     private static let node: [ConfigurationKey] = [
-        .ignored("node_id", "the id of a node is created with its data directory and never changes"),
         .ignored("ports.rpc", "commands use the HTTP API"), .ignored("addresses.rpc", "commands use the HTTP API"),
         .ignored("disable_host_node_id", "ids are random"),
+        .ignored("reap", "Serai waits for the programs that it starts"),
+        .ignored("enable_xds_load_balancing", "each agent configures the proxies on its own machine"),
         .ignored("disable_update_check", "Serai never contacts an update service"),
         .ignored("disable_anonymous_signature", "Serai never contacts an update service"),
         .ignored("disable_kv_key_validation", "keys can contain any bytes"),
@@ -106,7 +107,7 @@ extension ConfigurationKeys {
         .ignored("experiments", notYet),
         .refused("cloud", "resource_id client_id client_secret hostname auth_url scada_address node_id", notYet),
         .refused("segment", enterprise), .refused("segments", enterprise), .onlyDefault("partition"),
-        .ignored("reporting", "license", enterprise), .ignored("license_path", enterprise),
+        .ignored("reporting", "license snapshot_retention_time", enterprise), .ignored("license_path", enterprise),
         .refused("read_replica", enterprise), .refused("non_voting_server", enterprise),
     ]
 

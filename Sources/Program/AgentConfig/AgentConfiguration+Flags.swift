@@ -65,7 +65,6 @@ public enum AgentFlags {
         Flag("disable-host-node-id", .flag, "disable_host_node_id", "accepted without effect"),
         Flag("disable-keyring-file", .flag, "disable_keyring_file", "accepted without effect"),
         Flag("encrypt", .text, "encrypt", "accepted without effect"),
-        Flag("node-id", .text, "node_id", "accepted without effect"),
         Flag("primary-gateway", .list, "primary_gateways", "not offered"),
         Flag("protocol", .count, "protocol", "accepted without effect"),
         Flag("raft-protocol", .count, "raft_protocol", "accepted without effect"),

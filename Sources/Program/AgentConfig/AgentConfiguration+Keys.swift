@@ -42,6 +42,9 @@ enum ConfigurationKeys {
             "node_name", .text(\.nodeName, .nodeName), default: "host name", "name of this node",
             flags: ["node": "this node's name, the host's by default"]),
         .live(
+            "node_id", .text(\.nodeID), "a UUID that the catalog shows as [the id of this node](#the-id-of-a-node)",
+            flags: ["node-id": "a UUID that the catalog shows as this node's id"]),
+        .live(
             "node_meta", .textMap(\.nodeMeta, .nodeMeta), "metadata of the node; up to 64 pairs",
             flags: ["node-meta": "key:value of the node; repeatable"]),
         .used(

@@ -77,7 +77,7 @@ extension ConfigurationKeys {
     /// The keys and blocks that a released version ignored, and that have an effect now.
     private static let formerlyIgnored: [String] = [
         "advertise_addr_wan", "advertise_addr_wan_ipv4", "advertise_addr_wan_ipv6", "advertise_reconnect_timeout",
-        "auto_encrypt.allow_tls", "limits.request_limits", "limits.rpc_max_burst", "limits.rpc_rate",
+        "auto_encrypt.allow_tls", "limits.request_limits", "limits.rpc_max_burst", "limits.rpc_rate", "node_id",
         "ports.expose_max_port", "ports.expose_min_port", "ports.serf_lan", "translate_wan_addrs",
     ]
 

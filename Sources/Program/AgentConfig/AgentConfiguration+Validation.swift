@@ -140,6 +140,9 @@ extension AgentConfiguration {
             remarks.append("-dev has no protection: everybody who reaches \(outside) can read and change everything")
         }
         remarks += self.joinRemarks
+        if !self.nodeID.isEmpty, self.chosenID == nil {
+            remarks.append("node_id has no effect: it must be a UUID, and not one that Serai has given to a node")
+        }
         if self.server, self.advertisedReconnectTimeout > .zero {
             remarks.append("advertise_reconnect_timeout has no effect on a server")
         }

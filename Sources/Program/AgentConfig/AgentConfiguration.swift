@@ -34,6 +34,12 @@ public struct AgentConfiguration: Sendable {
     /// An absolute path. Empty only with `development`: the agent then creates a temporary directory.
     public var dataDirectory = ""
     public var nodeName = ""
+    /// `node_id` as it is written.
+    public var nodeID: String = ""
+    /// Nil if `node_id` is empty or unusable.
+    public var chosenID: String? {
+        NodeID.isForeign(uuid: self.nodeID.asciiLowercased) ? self.nodeID.asciiLowercased : nil
+    }
     public var nodeMeta: [String: String] = [:]
     /// These are added to the tagged addresses that follow from the advertised address.
     public var taggedAddresses: [String: String] = [:]

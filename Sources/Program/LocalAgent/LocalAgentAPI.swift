@@ -64,6 +64,8 @@ public struct AgentDescription: Sendable {
     public var xdsListeners: [(address: String, usesTLS: Bool)] = []
     public var connectEnabled: Bool
     public var bindAddress: String = ""
+    /// The usable `node_id` of the configuration.
+    public var chosenID: String?
     /// In upper case.
     public var logLevel: String = ""
     /// Section → name → value. `Stats` shows all of them as text, in this order.

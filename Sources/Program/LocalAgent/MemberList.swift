@@ -40,7 +40,7 @@ public struct MemberList: Sendable {
             if wide, service == nil { continue }
             members.append(
                 self.member(
-                    (node.name, node.address, node.datacenter, node.id), version: node.meta[SeraiVersion.metaKey],
+                    (node.name, node.address, node.datacenter, node.shownID), version: node.meta[SeraiVersion.metaKey],
                     isAlive: isAlive && !lost.contains(node.id),
                     serverPort: service?.port, wide: wide))
         }

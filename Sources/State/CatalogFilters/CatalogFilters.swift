@@ -59,7 +59,7 @@ extension FilterField {
 
 extension FilterSchema<Node> {
     public static let node = FilterSchema([
-        "ID": .string { $0.id },
+        "ID": .string { $0.shownID },
         "Node": .string { $0.name },
         "Address": .string { $0.address },
         "Datacenter": .string { $0.datacenter },
@@ -90,7 +90,7 @@ extension FilterSchema<ServiceInstance> {
 
 extension FilterSchema<CatalogInstance> {
     public static let instance = FilterSchema([
-        "ID": .string { $0.node.id },
+        "ID": .string { $0.node.shownID },
         "Node": .string { $0.node.name },
         "Address": .string { $0.node.address },
         "Datacenter": .string { $0.node.datacenter },

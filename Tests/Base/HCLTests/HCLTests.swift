@@ -37,6 +37,7 @@ private func json(_ text: String, _ syntax: HCLDocument.Syntax = .hcl) -> String
             // heredocs
             ("a = <<EOF\none\n  two\nEOF\nb = 1", #"{"a":"one\u000a  two\u000a","b":1}"#),
             ("a = <<EOF\nEOF\n", #"{"a":""}"#),
+            ("a = <<-EOF \t\n  one\n  EOF\n", #"{"a":"one\u000a"}"#),
             ("a = <<EOF\n EOF\nEOF", #"{"a":" EOF\u000a"}"#),
             ("a {\n  b = <<E\n  one\n  E\n}\nc = <<E\nE", #"{"a":{"b":"  one\u000a  "},"c":""}"#),
             ("a = <<-EOF\n    one\n      two\n    EOF\n", #"{"a":"one\u000a  two\u000a"}"#),
@@ -148,7 +149,7 @@ private func json(_ text: String, _ syntax: HCLDocument.Syntax = .hcl) -> String
             ("a = -", "f:1:5: '-' is not a number, expected a number such as 8 or 1.5, of at most 64 bits"),
             ("a = <EOF", "f:1:5: '<', expected a value"),
             ("a = << EOF", "f:1:7: character U+0020 after <<, expected a word such as EOF"),
-            ("a = <<EOF x\nEOF", "f:1:10: character U+0020 after the heredoc's word, expected the end of the line"),
+            ("a = <<EOF x\nEOF", "f:1:11: 'x' after the heredoc's word, expected the end of the line"),
             ("a = <<EOF\nx\n EOF.", "f:3:6: the heredoc that begins at 1:5 does not end, expected a line EOF"),
             ("/* x", "f:1:5: the comment that begins at 1:1 does not end, expected '*/'"),
             ("a = / 1", "f:1:5: '/', expected a value"),

@@ -47,6 +47,8 @@ import Testing
     func theListsOfTheWebInterfaceHaveNoLocalRows(_ path: String, option: String) async {
         let reply = await self.fixture.get("/v1/internal/ui/\(path)?peer=east&\(option)")
         #expect(reply.status == 200 && !reply.body.contains("ours"))
+        // These routes read the view of the peer's nodes, which has no services.
+        #expect(reply.body.contains(#""PeerName":"east""#) == (path != "services"))
     }
 
     @Test func gatewaysAreEmptyAndSummariesIgnoreThePeer() async {

@@ -59,6 +59,7 @@ def nodes(tmp_path_factory):
     (home / "consul").symlink_to(SERAI)
     server = AsConsul(home, "server", "127.0.0.1", server=True, bootstrap=True)
     agent = AsConsul(home, "agent", "127.0.0.11", retry_join=["127.0.0.1"], join_token_file=str(home / "agent.token"))
+    agent.config["node_id"] = "0C7E11F0-5A1B-4C2D-9E3F-0123456789AB"
     try:
         server.join()
         run(SERAI, "cluster", "token", "-key", server.data / "cluster.key", "-out", home / "agent.token")
@@ -92,6 +93,46 @@ def test_https_and_xds_use_the_certificate_of_the_node(node):
 def test_a_node_may_join_itself(node):
     assert node.get("/v1/agent/self")["DebugConfig"]["SerfAdvertiseAddrLAN"] == f"tcp://{node.host}:8300"
     node.put(f"/v1/agent/join/{node.host}:8300")
+
+
+def test_a_node_shows_its_configured_id_and_takes_it_back(node):
+    chosen = node.config["node_id"].lower()
+    own = node.get("/v1/agent/self")
+    assert own["Config"]["NodeID"] == own["Member"]["Tags"]["id"] == chosen
+    [row] = eventually(lambda: node.get(f"/v1/catalog/nodes?filter=ID%3D%3D%22{chosen}%22"))
+    assert row["Node"] == node.name and node.get(f"/v1/catalog/node/{node}")["Node"]["ID"] == chosen
+    for named in ({"ID": chosen}, {"ID": chosen, "Node": node.name}):
+        assert node.put("/v1/txn", [{"Node": {"Verb": "get", "Node": named}}])["Results"][0]["Node"] == row
+    answer = node.ask("/v1/txn", "PUT", [{"Node": {"Verb": "cas", "Node": row}}])
+    assert json.loads(answer.body)["Results"][0]["Node"] == row and not warnings(answer)
+    node.put("/v1/catalog/register", row | {"NodeMeta": row["Meta"]})
+    assert node.get(f"/v1/catalog/node/{node}")["Node"] == row
+    # The id of a node without an agent is what its registration says.
+    node.put("/v1/catalog/register", {"Node": "copy", "Address": "127.0.0.99", "NodeMeta": row["Meta"]})
+    assert node.get("/v1/catalog/node/copy")["Node"]["ID"] == ""
+
+
+def warnings(answer):
+    return answer.headers.get("X-Serai-Warning") or ""
+
+
+def test_sessions_and_transactions_name_each_field_without_effect(node):
+    name, session = node.name, node.put("/v1/session/create")["ID"]
+    operations = {
+        "Node": {"Verb": "set", "Node": {"Node": "far", "Address": "127.0.0.99"}},
+        "Service": {"Verb": "set", "Node": "far", "Service": {"ID": "db", "Service": "db"}},
+        "Check": {"Verb": "set", "Check": {"Node": "far", "CheckID": "up"}},
+        "Session": {"Verb": "delete", "Session": {"ID": session}},
+    }
+    for value, wanted in (("", False), ("0s", False), ("red", True)):
+        answer = node.ask("/v1/session/create", "PUT", {"Node": name, "Colour": value})
+        assert answer.ok and ("Colour has no effect" in warnings(answer)) == wanted
+        for kind, fields in operations.items():
+            for odd in (fields | {"Colour": value}, fields | {kind: fields[kind] | {"Colour": value}}):
+                answer = node.ask("/v1/txn", "PUT", [{kind: odd}])
+                assert ("Colour has no effect" in warnings(answer)) == wanted, (odd, answer)
+    both = {"KV": {"Verb": "get-tree", "Key": "a"}, "Node": operations["Node"]}
+    assert "only the first" in warnings(node.ask("/v1/txn", "PUT", [both]))
 
 
 def test_the_services_of_gateways(node):

@@ -195,6 +195,8 @@ def test_keys_are_written_there_with_the_rights_of_there(node, home, far, writer
     assert node.ask("/v1/kv/other?dc=dc2", "PUT", "1", token=writer).status == 403
     for token in (Token(), home.token(KEYS, Local=True)):
         assert node.ask(f"{key}?dc=dc2", "DELETE", token=token).status == 403
+    node.delete(f"{key}/more?datacenter=dc2", token=writer)
+    assert len(far.agent().get(f"{key}?keys")) == 1
     node.delete(f"{key}?recurse&dc=dc2", token=writer)
     assert far.agent().ask(f"{key}?keys").status == 404
 

@@ -22,7 +22,8 @@ struct ForeignConfigurationTests {
         #expect(made.ports.https == 26503 && made.https?.identity == nil)
         #expect(made.ports.grpcTLS == 26508 && made.xdsTLS?.identity == nil)
         #expect(!made.warnings.contains { $0.contains("grpc") })
-        #expect(made.warnings.contains { $0.contains("node_id has no effect") })
+        #expect(made.chosenID == "bbdd2322-2d27-3ace-e8a1-7ce2a0693a40")
+        #expect(!made.warnings.contains { $0.contains("node_id") })
         #expect(made.meshClusterID == "11111111-2222-3333-4444-555555555555")
     }
 

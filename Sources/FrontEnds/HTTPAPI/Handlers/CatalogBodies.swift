@@ -22,6 +22,15 @@ extension LogNode {
         self.taggedAddresses = try fields.stringMap("TaggedAddresses")
         self.meta = try fields.stringMap(metaName)
     }
+
+    /// Programs send a node back as they have read it. With its `node_id` as the id, it would count as another node.
+    mutating func takeOwnID(from registry: Registry?) {
+        guard !self.id.isEmpty, let stored = registry?.node(named: self.name).value, let chosen = stored.chosenID,
+            chosen == self.id.asciiLowercased
+        else { return }
+        self.id = stored.id
+        self.meta[Node.chosenIDKey] = chosen
+    }
 }
 
 extension LogService {

@@ -22,6 +22,7 @@ enum CatalogHandlers {
             return try self.decodeRegister(ignored.remainder, datacenter: datacenter)
         }
         try self.check(register, datacenter: datacenter)
+        if !register.node.id.isEmpty { register.node.takeOwnID(from: api.newestState) }
         if !ttl.isEmpty {
             register.lease = try self.lease(ttl, api.surroundings)
             var command = LogCommand()

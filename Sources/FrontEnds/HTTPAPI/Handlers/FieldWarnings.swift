@@ -32,12 +32,14 @@ extension APIResponse {
 }
 
 extension HTTPAPI {
-    /// Tells the sender of an accepted registration, and the log. Most programs never look at the header.
+    /// Tells the sender of an accepted write, and the log. Most programs never look at the header.
     /// - Parameter subject: the id or name of what was registered.
-    public func reporting(_ warnings: [String], about subject: String, in response: APIResponse) -> APIResponse {
+    public func reporting(
+        _ warnings: [String], about subject: String, kind: String = "registration", in response: APIResponse
+    ) -> APIResponse {
         for text in warnings.prefix(APIResponse.warningsMax) where self.fieldWarnings.isNew(text) {
             self.logger.warning(
-                "a registration has a doubtful field", metadata: ["id": "\(subject.prefix(128))", "reason": "\(text)"])
+                "a \(kind) has a doubtful field", metadata: ["id": "\(subject.prefix(128))", "reason": "\(text)"])
         }
         return response.warning(of: warnings)
     }

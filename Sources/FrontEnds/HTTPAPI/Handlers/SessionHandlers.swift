@@ -3,6 +3,7 @@ import AccessPolicy
 import CatalogFilters
 import ClusterAPI
 import Filter
+import LocalAgent
 import NIOCore
 import Protocol
 import Registry
@@ -14,8 +15,9 @@ enum SessionHandlers {
         var create = LogSessionCreate()
         create.lockDelayNs = Nanoseconds.seconds(15).rawValue
         create.nodeChecks = [Registry.agentCheckID]
+        var warnings: [String] = []
         if request.body.readableBytes > 0 {
-            create = try self.decode(request, over: create)
+            create = try self.decode(request, over: create, &warnings)
         }
         if create.node.isEmpty { create.node = request.origin ?? api.cluster.identity.nodeName }
         try self.readTTL(&create, api.settings)
@@ -27,11 +29,12 @@ enum SessionHandlers {
         guard case .sessionID(let id)? = result.kind else {
             throw APIError(500, "the servers returned an unexpected result for the session")
         }
-        return .json(request) { writer in writer.object { $0.field("ID", id) } }
+        let response: APIResponse = .json(request) { writer in writer.object { $0.field("ID", id) } }
+        return warnings.isEmpty ? response : api.reporting(warnings, about: create.name, kind: "session", in: response)
     }
 
     private static func decode(
-        _ request: APIRequest, over base: LogSessionCreate
+        _ request: APIRequest, over base: LogSessionCreate, _ warnings: inout [String]
     ) throws(APIError) -> LogSessionCreate {
         var behavior = ""
         var isNameless = false
@@ -39,6 +42,10 @@ enum SessionHandlers {
             let fields = try JSONFields(json, type: "structs.Session")
             try fields.refuseEnterpriseFields(tellingWhy: true)
             try DroppedChecks.refuse(inSession: json)
+            RegistrationPart.session.findUnread(in: json, &warnings)
+            if fields.has("NodeChecks"), let old = fields["Checks"], !old.isUnset, old != fields["NodeChecks"] {
+                warnings.append("Checks has no effect beside NodeChecks")
+            }
             isNameless = fields["Node"] == .string("")
             if let value = fields["Behavior"] {
                 guard case .string(let text) = value else {

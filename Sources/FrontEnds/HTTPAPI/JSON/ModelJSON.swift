@@ -78,7 +78,7 @@ extension JSONWriter {
     }
 
     mutating func nodeFields(_ node: Node, metaName: StaticString) {
-        self.field("ID", node.id)
+        self.field("ID", node.shownID)
         self.field("Node", node.name)
         self.field("Address", node.address)
         self.field("Datacenter", node.datacenter)

@@ -44,7 +44,7 @@ public struct ListedRights: Sendable {
 
 extension HTTPAPI {
     /// Nil on a client agent.
-    var newestState: Registry? { (try? self.server)?.currentView?.registry }
+    public var newestState: Registry? { (try? self.server)?.currentView?.registry }
 
     /// Records what a request asks for and is allowed to get.
     func noteListed(_ request: APIRequest, _ route: Route) {

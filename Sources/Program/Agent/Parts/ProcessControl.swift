@@ -19,8 +19,9 @@ import Units
 final class ProcessControl: ProcessControlAPI, NodePart {
     private let role: NodeRole
     private let configuration: AgentConfiguration
-    /// A reload may change it.
+    /// A reload may change these.
     private let nodeMeta: Mutex<[String: String]>
+    private let chosenID: Mutex<String?>
     private let startedAt = SystemClock.now()
     private let callers: any CallerDirectory
     private let requests: NodeRequests
@@ -29,11 +30,17 @@ final class ProcessControl: ProcessControlAPI, NodePart {
         self.role = node.role
         self.configuration = node.configuration
         self.nodeMeta = Mutex(node.configuration.nodeMeta)
+        self.chosenID = Mutex(node.configuration.chosenID)
         self.callers = callers
         self.requests = requests
     }
 
-    func prepareReload(to new: AgentConfiguration) -> ReloadStep? { { self.nodeMeta.withLock { $0 = new.nodeMeta } } }
+    func prepareReload(to new: AgentConfiguration) -> ReloadStep? {
+        return {
+            self.nodeMeta.withLock { $0 = new.nodeMeta }
+            self.chosenID.withLock { $0 = new.chosenID }
+        }
+    }
 
     // MARK: - Members
 
@@ -44,7 +51,8 @@ final class ProcessControl: ProcessControlAPI, NodePart {
         case .agent(let link):
             if wide { return [] }
             let identity = link.identity
-            let node = (identity.nodeName, identity.advertiseAddress, identity.datacenter, identity.nodeUUID)
+            let id: String = self.chosenID.withLock { $0 } ?? identity.nodeUUID
+            let node = (identity.nodeName, identity.advertiseAddress, identity.datacenter, id)
             return [
                 self.memberList.member(node, version: SeraiVersion.number, isAlive: true, serverPort: nil, wide: false)
             ]
@@ -128,6 +136,7 @@ final class ProcessControl: ProcessControlAPI, NodePart {
             sessionTTLMinimum: self.configuration.http.sessionTTLMinimum, grpcPort: self.configuration.ports.grpc ?? -1,
             grpcTLSPort: self.configuration.ports.grpcTLS ?? -1, connectEnabled: true, stats: stats,
             nodeMeta: self.nodeMeta.withLock { $0 }.merging(["consul-network-segment": ""]) { $1 })
+        description.chosenID = self.chosenID.withLock { $0 }
         description.xdsListeners = self.xdsListeners
         description.bindAddress = self.configuration.bindAddress
         description.logLevel = AgentConfiguration.LogLevel.allCases.first { $0.level == AgentLog.level }?.rawValue ?? ""

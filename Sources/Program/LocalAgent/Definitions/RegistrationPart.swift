@@ -2,7 +2,7 @@ import APIModel
 import JSON
 import Units
 
-/// An object in the body of a registration, with the fields that are read from it. `Proxy` and a check's `Definition` are stored
+/// An object in a registration, a session or a transaction, with the fields that are read from it. `Proxy` and a check's `Definition` are stored
 /// as they are written, so they have no part.
 public struct RegistrationPart: Sendable {
     /// In lower case, like the keys of `parts`.
@@ -22,6 +22,21 @@ public struct RegistrationPart: Sendable {
     public static let catalog = Self(
         ["ID", "Node", "Address", "TaggedAddresses", "NodeMeta", "SkipNodeUpdate", "TTL"], snake: false,
         parts: ["service": .serviceRow, "check": .checkRow, "checks": .checkRow])
+    public static let session = Self(Self.ofSession, snake: false, parts: ["servicechecks": Self(["ID"], snake: false)])
+    /// An operation of a transaction. Its decoder checks the fields of `KV`.
+    public static let operation = Self(
+        ["KV"], snake: false,
+        parts: [
+            "node": Self(["Verb"], snake: false, parts: ["node": .nodeRow]),
+            "service": Self(["Verb", "Node"], snake: false, parts: ["service": .serviceRow]),
+            "check": Self(["Verb"], snake: false, parts: ["check": .checkRow]),
+            "session": Self(
+                ["Verb"], snake: false,
+                parts: ["session": Self(Self.ofSession + ["ID", "ServiceChecks"], snake: false)]),
+        ])
+
+    private static let ofSession: [String] = ["Name", "Node", "Checks", "NodeChecks", "TTL", "LockDelay", "Behavior"]
+    private static let nodeRow = Self(["ID", "Node", "Address", "TaggedAddresses", "Meta"], snake: false)
 
     private static let serviceRow = Self(
         ["Service"]
@@ -45,7 +60,7 @@ public struct RegistrationPart: Sendable {
     }
 
     /// Names the fields that have a value which nothing reads.
-    func findUnread(in json: JSONValue, at path: String = "", _ warnings: inout [String]) {
+    public func findUnread(in json: JSONValue, at path: String = "", _ warnings: inout [String]) {
         for item in json.elements { self.findUnread(in: item, at: path, &warnings) }
         guard case .object(let fields) = json else { return }
         var seen: [String: JSONValue] = [:]
