@@ -71,6 +71,7 @@ let modules: [Module] = [
     Module(
         path: "State/Registry", imports: ["Units", "JSON", "APIModel", "PersistentMap", "Protocol"],
         products: [protobuf], testProducts: [protobuf]),
+    Module(path: "Operations/Undo", imports: ["Units", "JSON", "Registry"]),
     Module(path: "State/CatalogFilters", imports: ["Units", "JSON", "APIModel", "Filter", "Registry"], tested: false),
     Module(
         path: "Mesh/MeshPolicy",
@@ -382,6 +383,12 @@ let modules: [Module] = [
             "LocalAgent", "HTTPAPI",
         ], products: [nioCore], testImports: ["APIFixtures", "Protocol"]),
     Module(
+        path: "FrontEnds/UndoRoutes",
+        imports: [
+            "Units", "JSON", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "ClusterAPI", "Undo",
+            "Authentication", "Forwarding", "HTTPAPI", "ACLRoutes", "OperatorRoutes", "QueryRoutes", "RestorePreview",
+        ], products: [nioCore, nioPosix], tested: false, optimized: false),
+    Module(
         path: "FrontEnds/UIRoutes",
         imports: [
             "Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy",
@@ -408,7 +415,7 @@ let modules: [Module] = [
         path: "FrontEnds/AllRoutes",
         imports: [
             "AccessPolicy", "LocalAgent", "HTTPAPI", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
-            "QueryRoutes", "UIRoutes", "Doctor", "Migration",
+            "QueryRoutes", "UIRoutes", "UndoRoutes", "Doctor", "Migration",
         ],
         testImports: [
             "APIFixtures", "Authentication", "ClusterAPI", "Compatibility", "JSON", "PreparedQueries", "Protocol",
@@ -496,7 +503,7 @@ let modules: [Module] = [
             "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry",
             "AccessPolicy", "Diagnosis", "Doctor",
             "Transport", "RaftRecovery",
-            "AWS", "Backups", "RestorePreview", "Admission",
+            "AWS", "Backups", "RestorePreview", "Admission", "Undo",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "NodeParts", "Server", "SnapshotArchive", "AgentConfig", "Agent", "Terminal",
             "MeshCommands", "ConsulImport", "MigrationCommands", "Files", "HTTPAPI", "APIAnswers", "KubeCommands",

@@ -21,10 +21,14 @@ public enum PercentEncoding {
     }
 
     public static func of(_ text: some StringProtocol, keeping: String = "") -> String {
+        self.of(bytes: text.utf8, keeping: keeping)
+    }
+
+    public static func of(bytes: some Sequence<UInt8>, keeping: String = "") -> String {
         let kept = keeping.utf8
         let digits = Array("0123456789ABCDEF".utf8)
         var result: [UInt8] = []
-        for byte in text.utf8 {
+        for byte in bytes {
             switch byte {
             case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
                 UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "."), UInt8(ascii: "_"),

@@ -161,6 +161,11 @@ extension JSONWriter {
         self.field("ResolvedByAgent", expansion.agent)
     }
 
+    public mutating func accessRole(_ role: AccessRole, of registry: Registry) {
+        var names = AccessNames(registry)
+        self.accessRole(ShownRole(role, &names))
+    }
+
     mutating func accessRole(_ shown: ShownRole, in named: NamedDefaults = .init()) {
         let role = shown.role
         self.object { writer in
@@ -176,7 +181,9 @@ extension JSONWriter {
     }
 
     /// - Parameter inList: true without the rules.
-    mutating func accessPolicy(_ policy: StoredAccessPolicy, inList: Bool = false, in named: NamedDefaults = .init()) {
+    public mutating func accessPolicy(
+        _ policy: StoredAccessPolicy, inList: Bool = false, in named: NamedDefaults = .init()
+    ) {
         // Policies of the program have no record with a hash.
         let hash = policy.contentHash.isEmpty ? policy.hashed.contentHash : policy.contentHash
         self.object { writer in

@@ -42,8 +42,10 @@ enum AccessPolicyHandlers {
 
     static func create(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var wanted = try StoredAccessPolicy(request)
-        if !wanted.id.isEmpty { throw APIError(400, "Cannot specify the ID when creating a new policy") }
-        wanted.id = IDs.new(api, request)
+        wanted.id = try await IDs.new(
+            api, request, written: wanted.id,
+            refusal: APIError(400, "Cannot specify the ID when creating a new policy"),
+            isTaken: { $0.accessPolicy($1).value != nil })
         try await api.create(StoredAccessPolicy.kind, wanted.id, request) { registry throws(AccessRecordError) in
             let policy = try wanted.prepared(replacing: nil)
             if registry.accessPolicy(named: policy.name).value != nil {

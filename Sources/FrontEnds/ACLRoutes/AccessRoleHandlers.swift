@@ -57,8 +57,10 @@ enum AccessRoleHandlers {
 
     static func create(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let draft = try AccessRoleDraft(request)
-        if !draft.role.id.isEmpty { throw APIError(400, "Cannot specify the ID when creating a new role") }
-        let id = IDs.new(api, request)
+        let id: String = try await IDs.new(
+            api, request, written: draft.role.id,
+            refusal: APIError(400, "Cannot specify the ID when creating a new role"),
+            isTaken: { $0.accessRole($1).value != nil })
         try await api.create(AccessRole.kind, id, request) { registry throws(AccessRecordError) in
             var role = try draft.linked(in: registry)
             role.id = id

@@ -9,6 +9,7 @@ import Migration
 import OperatorRoutes
 import QueryRoutes
 import UIRoutes
+import UndoRoutes
 
 extension RouteTable {
     /// All routes of a node. Each module gets only the parts that its handlers use.
@@ -27,6 +28,7 @@ extension RouteTable {
             AgentRoutes(agent: agent, process: process).all,
             MeshRoutes(agent: agent, mesh: mesh).all,
             operators.all,
+            UndoRoutes(snapshot: snapshot).all,
             DoctorRoutes(doctor).all,
             MigrationRoutes(migration).all,
             UIRoutes(mesh: mesh).all,

@@ -54,6 +54,10 @@ extension FilterSchema<Intention> {
         "SourceNS": .string { _ in "default" },
         "SourceName": .string { $0.source },
         "SourcePeer": .string { $0.peer ?? "" },
+        // Consul without partitions and sameness groups leaves these empty.
+        "SourcePartition": .string { _ in "" },
+        "SourceSamenessGroup": .string { _ in "" },
+        "DestinationPartition": .string { _ in "" },
         "DestinationNS": .string { _ in "default" },
         "DestinationName": .string { $0.destination },
         "SourceType": .string { _ in "consul" },

@@ -121,7 +121,7 @@ extension JSONFields {
 
 extension JSONWriter {
     /// - Parameter caller: sees the query's token only with the right to write access lists.
-    mutating func preparedQuery(_ query: PreparedQuery, for caller: Caller, _ secrets: TokenSecrets) {
+    public mutating func preparedQuery(_ query: PreparedQuery, for caller: Caller, _ secrets: TokenSecrets) {
         self.object { writer in
             writer.field("ID", query.id)
             writer.field("Name", query.name)

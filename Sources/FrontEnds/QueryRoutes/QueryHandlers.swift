@@ -21,10 +21,18 @@ enum QueryHandlers {
 
     static func create(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var query = try request.decode { json throws(JSONError) in try PreparedQuery(json) }
-        if !query.id.isEmpty { throw APIError(500, "ID must be empty when creating a new prepared query") }
-        query.id = IDs.new(api, request)
+        query.id = try await IDs.new(
+            api, request, written: query.id,
+            refusal: APIError(500, "ID must be empty when creating a new prepared query"),
+            isTaken: { $0.preparedQuery(withID: $1).value != nil })
         try await self.put(query, api, request)
-        return .json(request) { writer in writer.object { $0.field("ID", query.id) } }
+        let response: APIResponse = .json(request) { writer in writer.object { $0.field("ID", query.id) } }
+        return self.warning(about: query, in: response)
+    }
+
+    private static func warning(about query: PreparedQuery, in response: APIResponse) -> APIResponse {
+        if query.service.samenessGroup.isEmpty { return response }
+        return response.warning("Service.SamenessGroup has no effect: name the peers in Service.Failover.Targets")
     }
 
     /// Returns a query, executes it, or explains it. For the last two, the path ends with `/execute` or `/explain`
@@ -60,7 +68,7 @@ enum QueryHandlers {
         query.id = existing.id
         if let need = existing.need(.write) { try request.require(need) }
         try await self.put(query, api, request)
-        return .empty
+        return self.warning(about: query, in: .empty)
     }
 
     static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

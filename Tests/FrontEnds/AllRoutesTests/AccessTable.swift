@@ -280,6 +280,7 @@ extension AccessRow {
         .init("GET /v1/snapshot", "acl:write"),
         .init("PUT /v1/snapshot", "acl:write"),
         .init("POST /v1/snapshot/preview", "acl:write"),
+        .init("POST /v1/snapshot/plan", "acl:write", answer: "400 "),
         .init("GET /v1/operator/backups", "operator:read"),
         .init("GET /v1/operator/migration", "operator:read", answer: nil),
         .init("PUT /v1/operator/migration", "acl:write", answer: "400 "),

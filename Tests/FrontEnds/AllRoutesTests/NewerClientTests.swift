@@ -55,6 +55,26 @@ import Units
         #expect(await APIFixture().put("/v1/txn", #"[{"KV":{"Verb":"delete-tree","Prefix":""}}]"#).status == 400)
     }
 
+    @Test func aSamenessGroupInAQueryCausesAWarning() async {
+        for group in ["", "g"] {
+            let body = #"{"Name":"q","Service":{"Service":"web","SamenessGroup":"\#(group)"}}"#
+            let world = await AccessWorld()
+            let reply = await world.ask(AccessRow("POST /v1/query", "", nil, body), as: world.management)
+            #expect(reply.status == 200)
+            #expect((reply["X-Serai-Warning"] == nil) == group.isEmpty)
+        }
+    }
+
+    @Test(arguments: ["SourcePartition", "SourceSamenessGroup", "DestinationPartition"])
+    func intentionsHaveTheNewerSelectors(_ selector: String) async {
+        let fixture = APIFixture()
+        let written = await fixture.put("/v1/connect/intentions/exact?source=a&destination=b", #"{"Action":"allow"}"#)
+        #expect(written.status == 200)
+        let path = "/v1/connect/intentions?filter=\(selector)"
+        #expect(await fixture.get(path + "!=x").body.contains(#""SourceName":"a""#))
+        #expect(await fixture.get(path + "==x").short == "200 []")
+    }
+
     /// An expression for each value, which is true for it.
     private func expressions(_ value: JSONValue, at path: [String] = []) -> [String] {
         let selector = path.joined(separator: ".")

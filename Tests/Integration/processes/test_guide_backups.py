@@ -44,7 +44,7 @@ def test_a_backup_brings_back_what_was_deleted(cluster, terminal):
         agent.put(f"/v1/kv/{key}", 1)
     agent.put(intention, {"Action": "deny"})
     own = agent.put("/v1/acl/token", {"Description": "deployments", "Policies": [{"Name": "global-management"}]})
-    shown = terminal.run(f"CONSUL_HTTP_TOKEN={own['SecretID']} " + PAGE.block("restore -dry-run").code)
+    shown = terminal.run(f"CONSUL_HTTP_TOKEN={own['SecretID']} " + PAGE.block("restore -dry-run backup").code)
     assert without_times_and_ids(shown) == without_times_and_ids(PAGE.block("These will be lost").code), shown
     terminal.run("\n".join(others))
     eventually(lambda: agent.get("/v1/kv/shop/price?raw") == 1)
@@ -52,6 +52,22 @@ def test_a_backup_brings_back_what_was_deleted(cluster, terminal):
     (terminal.folder / "backup.tgz").write_bytes(agent.ask("/v1/snapshot").body)
     terminal.run(PAGE.span("tar "))
     assert (terminal.folder / "state.bin").read_bytes().startswith(b"SQLite format 3")
+
+
+def test_single_records_come_back(cluster, terminal):
+    agent = cluster.agent()
+    agent.put("/v1/connect/intentions/exact?source=web&destination=api", {"Action": "allow"})
+    agent.put("/v1/kv/shop/price", 1)
+    agent.put("/v1/kv/shop/banner", b"old")
+    terminal.run(PAGE.block("snapshot save").lines[0])
+    agent.delete("/v1/kv/shop/price")
+    agent.put("/v1/kv/shop/banner", b"sale")
+    shown = terminal.run(PAGE.block("-dry-run -only").code)
+    assert shown.strip() == PAGE.block("Nothing was written").code.strip()
+    assert "status 2" in terminal.run(PAGE.block("restore -only").code.strip() + ' || echo "status $?"')
+    assert agent.get("/v1/kv/shop/price?raw") == 1 and agent.ask("/v1/kv/shop/banner?raw").body == b"sale"
+    terminal.run(PAGE.block("restore -overwrite").code)
+    assert agent.ask("/v1/kv/shop/banner?raw").body == b"old"
 
 
 def test_a_reload_begins_the_schedule(cluster, terminal):

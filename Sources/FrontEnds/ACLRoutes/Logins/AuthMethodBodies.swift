@@ -183,7 +183,7 @@ extension JSONWriter {
         }
     }
 
-    mutating func bindingRule(_ rule: BindingRule, in named: NamedDefaults) {
+    public mutating func bindingRule(_ rule: BindingRule, in named: NamedDefaults) {
         self.object { writer in
             writer.field("ID", rule.id)
             writer.field("Description", rule.description)

@@ -142,8 +142,9 @@ enum BindingRuleHandlers {
 
     static func create(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let wanted = try BindingRule(request)
-        if !wanted.id.isEmpty { throw APIError(400, "BindingRule ID in URL and payload do not match") }
-        let id = IDs.new(api, request)
+        let id: String = try await IDs.new(
+            api, request, written: wanted.id, refusal: APIError(400, "BindingRule ID in URL and payload do not match"),
+            isTaken: { $0.bindingRule($1).value != nil })
         try await api.change(BindingRule.kind, id, request) { registry throws(AccessRecordError) in
             var rule = try wanted.linked(in: registry)
             rule.id = id

@@ -1,4 +1,6 @@
+import AccessPolicy
 import ClusterAPI
+import Registry
 import Units
 
 /// The ids of sessions, queries, intentions and tokens, with the error texts of Consul.
@@ -49,4 +51,31 @@ public func randomUUID(of halves: (UInt64, UInt64)) -> String {
         text.append(digits[Int(byte & 15)])
     }
     return String(decoding: text, as: UTF8.self)
+}
+
+extension IDs {
+    /// The id of a new record. With `?restore`, a deleted record gets the one in the body, so that links to it work again.
+    /// - Parameters:
+    ///   - written: the id in the body; "" for none.
+    ///   - refusal: for an id without `?restore`.
+    ///   - isTaken: true if the state has a record with this id.
+    public static func new(
+        _ api: HTTPAPI, _ request: APIRequest, written: String, refusal: APIError,
+        isTaken: (Registry, String) -> Bool
+    ) async throws(APIError) -> String {
+        guard try request.flag("restore") == true else {
+            if !written.isEmpty { throw refusal }
+            return self.new(api, request)
+        }
+        // Others may still use the id, and trust what it names.
+        try request.require(.write(.acl))
+        let id: String = written.asciiLowercased
+        guard NodeID.isForeign(uuid: id) || NodeID(uuid: id) != nil else {
+            throw APIError(400, "?restore needs the record's former ID in the body")
+        }
+        if isTaken(try await api.view(.default).registry, id) {
+            throw APIError(409, "a record with the ID \(id) exists: update that one")
+        }
+        return id
+    }
 }

@@ -9,6 +9,7 @@ import Registry
 import RestorePreview
 import Synchronization
 import Terminal
+import Undo
 import Units
 import WebClient
 
@@ -18,12 +19,22 @@ struct SnapshotRestore: AsyncParsableCommand {
         discussion: """
             First reports what will be lost, on standard error. Run interactively, it then asks for confirmation; in a \
             script it restores. -dry-run only compares. Consul snapshots are accepted, too.
+
+            -only brings back chosen records, and leaves all else as it is: serai snapshot restore -only key:shop/ FILE
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Flag(name: .customLong("dry-run"), help: "Say what would be lost, and change nothing.") var isDryRun = false
     @Flag(name: .customLong("force"), help: "Don't ask for confirmation.") var isForced = false
     @Flag(name: .customLong("consul-is-lost"), help: "End a migration whose Consul is permanently unreachable.")
     var endsMigration: Bool = false
+    @Option(
+        name: .customLong("only"),
+        help:
+            "Records to bring back, as KIND:NAME; repeatable. Kinds: key, config, intention, policy, role, binding-rule, query. A final / or * chooses a prefix."
+    )
+    var selectors: [String] = []
+    @Flag(name: .customLong("overwrite"), help: "With -only, also replace records that have other content now.")
+    var overwrites: Bool = false
     @OptionGroup(title: "S3") var store: BackupStoreOptions
     @Argument(help: "The file to read, or s3://BUCKET/PREFIX/NAME; - is standard input.") var files: [String] = []
 
@@ -37,17 +48,34 @@ struct SnapshotRestore: AsyncParsableCommand {
         var FormerState: String?
     }
 
+    /// A typed command leads its process group. The commands of a script don't, and must not wait for an answer.
+    private static var isTyped: Bool { Question.canBeAsked && getpgrp() == getpid() }
+
     func run() async throws {
+        // Without -only, this would replace everything.
+        if self.overwrites, self.selectors.isEmpty { throw CommandFailure("Error! -overwrite needs -only") }
+        if self.endsMigration, !self.selectors.isEmpty {
+            throw CommandFailure("Error! -consul-is-lost needs a whole restore: leave -only out")
+        }
+        do throws(RecordSelector.Invalid) {
+            for text in self.selectors { _ = try RecordSelector(text) }
+        } catch {
+            throw CommandFailure("Error! -only: \(error.text)")
+        }
         let backup = try await self.read(try SnapshotFile.one(self.files))
         let client = try self.api.client()
+        if !self.selectors.isEmpty {
+            let run = UndoRun(
+                plan: try await self.plan(backup, client), client: client, isJSON: self.api.format == .json)
+            return try await run.carryOut(isDry: self.isDryRun, asks: Self.isTyped && !self.isForced)
+        }
         let preview = try await self.preview(backup, client)
         if self.isDryRun {
             if self.api.format == .pretty, let preview { Output.line(RestoreText.of(preview) + "\n") }
             return try self.show(
                 Document(Result: "Nothing was restored (-dry-run)", Restored: false, Preview: preview))
         }
-        // A typed command leads its process group. The commands of a script don't, and must not wait for an answer.
-        let isTyped = Question.canBeAsked && getpgrp() == getpid()
+        let isTyped: Bool = Self.isTyped
         if let preview, !preview.changesNothing || preview.imported != nil || isTyped {
             Output.error(RestoreText.of(preview) + "\n")
         }
@@ -67,6 +95,20 @@ struct SnapshotRestore: AsyncParsableCommand {
         }
         // The agent's hints go to standard error, because programs compare standard output.
         if !answer.text.isEmpty { Output.error(answer.text) }
+    }
+
+    private func plan(_ backup: BackupInput, _ client: APIClient) async throws -> UndoPlan {
+        let query: [String] =
+            self.selectors.map { "only=" + PercentEncoding.of($0) } + (self.overwrites ? ["overwrite"] : [])
+        let path: String = "/v1/snapshot/plan?" + query.joined(separator: "&")
+        do {
+            return try await self.send(backup, .POST, path, client, then: "The server compares the backup")
+                .decoded(UndoPlan.self)
+        } catch let error as APIClientError where [404, 405].contains(error.refusal?.status) {
+            throw CommandFailure(
+                "Error! Nothing was restored: the agent or its server is too old for -only. Ask an upgraded server of Serai"
+            )
+        }
     }
 
     private func show(_ document: Document) throws {
