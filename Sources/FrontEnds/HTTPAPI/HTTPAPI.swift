@@ -51,6 +51,7 @@ public final class HTTPAPI: Sendable {
     let levelWarnings = Rarely()
     let mergeWarnings = Rarely()
     let fieldWarnings = FieldWarnings()
+    let refusedTokens = RefusedTokens()
     /// The requests that wait here for a change.
     let waits: Quota
     /// The connections and streams whose request has left the fast paths, and may wait here or at a server.

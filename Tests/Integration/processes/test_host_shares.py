@@ -299,6 +299,15 @@ def _(home, _, stack):
         finally:
             node.config["limits"] = {}
             node.reload()
+    # A program repeats a wrong token. A new token of the same address still gets its first request.
+    home.expect("ACL not found")
+    wrong, new = Token(secret="00000000-1111-2222-3333-444444444444"), home.token('key "a" { policy = "read" }')
+    agent.config["limits"] = {"rpc_rate": 0.4, "rpc_max_burst": 4}
+    agent.reload()
+    stack.callback(agent.reload)
+    stack.callback(agent.config.update, limits={})
+    assert [status(stack, agent, "/v1/kv/a", wrong) for _ in range(20)].count(429) >= 10
+    assert status(stack, agent, "/v1/kv/a", new) == 404
 
 
 @trial("certificates that a server signs")

@@ -33,8 +33,16 @@ extension HTTPAPI {
         self.rateLimiter.giveBack(isWrite ?? request.mayChange ? .write : .read, for: request.owner)
     }
 
+    private func rateOwner(of request: APIRequest) -> Owner {
+        let account: Account = request.lane.account
+        guard case .unverified = account.credential, self.refusedTokens.contains(request.token) else {
+            return request.owner
+        }
+        return Owner(address: "refused at " + account.address)
+    }
+
     private func isRefused(_ request: APIRequest, by kind: RateLimiter.Kind) -> Bool {
-        switch self.rateLimiter.take(kind, for: request.owner, at: self.surroundings.now()) {
+        switch self.rateLimiter.take(kind, for: self.rateOwner(of: request), at: self.surroundings.now()) {
         case .within: return false
         case .tolerated:
             if self.limitWarnings.isDue() {

@@ -60,6 +60,11 @@ extension HTTPAPI {
             self.giveBackRates(of: request)
         }
         var lane: Lane = request.lane
+        if response.status == 403, self.rateLimiter.isOn, self.forwarder != nil,
+            case .unverified = lane.account.credential
+        {
+            self.refusedTokens.insert(request.token)
+        }
         // A client agent passes most tokens on without a look. It learns from the response that the token exists.
         if case .unverified = lane.account.credential, response.status == 200 || response.status == 404,
             let route = request.route, route.checksToken, self.forwarder(for: route) != nil
