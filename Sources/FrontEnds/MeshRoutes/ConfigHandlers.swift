@@ -3,6 +3,7 @@ import ClusterAPI
 import Filter
 import HCL
 import HTTPAPI
+import JSON
 import Logging
 import MeshPolicy
 import Registry
@@ -22,11 +23,23 @@ enum ConfigHandlers {
         // A conflict tells about other entries.
         try request.require(entry.kind.needToWrite(entry.name))
         if entry.runsCode { try request.require(.write(.mesh)) }
+        let repeated: [String] = self.repeatedFields(in: json).prefix(8).map {
+            "\($0.prefix(64)) occurs twice: only the last one has an effect"
+        }
         if try request.flag("dry-run") == true {
-            return try await self.store(entry, ifModifiedAt: nil, isDry: true, api, request)
+            return try await self.store(entry, ifModifiedAt: nil, isDry: true, api, request).warning(of: repeated)
         }
         return try await self.atPrimary(entry.kind, entry.name, given, api, request) { () throws(APIError) in
-            try await self.store(entry, ifModifiedAt: given, api, request)
+            try await self.store(entry, ifModifiedAt: given, api, request).warning(of: repeated)
+        }
+    }
+
+    /// A second `Action` turns a deny into an allow.
+    private static func repeatedFields(in json: JSONValue) -> [String] {
+        guard case .object(let fields) = json else { return json.elements.flatMap { self.repeatedFields(in: $0) } }
+        var seen: Set<String> = []
+        return fields.flatMap { (field: JSONValue.Field) -> [String] in
+            (seen.insert(field.name).inserted ? [] : [field.name]) + self.repeatedFields(in: field.value)
         }
     }
 

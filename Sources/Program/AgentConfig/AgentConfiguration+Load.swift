@@ -134,6 +134,10 @@ extension AgentConfiguration {
         return made
     }
 
+    private static let serverKeys: [String] = [
+        "acl.tokens.initial_management", "autopilot", "config_entries", "journal_retention", "reconnect_timeout",
+    ]
+
     /// Names the settings of features that nothing turns on. A feature that is turned off on purpose causes no warning.
     private mutating func warnOfIdleSettings(_ reader: ConfigurationReader) {
         var features: [(settings: String, switches: [String])] = [
@@ -141,6 +145,17 @@ extension AgentConfiguration {
             ("audit.sink", ["audit.enabled"]),
             ("auto_config.authorization.static", ["auto_config.authorization.enabled"]),
         ]
+        features += ["bytes", "duration", "max_files"].map { ("log_rotate_\($0)", ["log_file"]) }
+        features += ["read", "write"].map { ("limits.request_limits.\($0)_rate", ["limits.request_limits.mode"]) }
+        if !self.server {
+            for key in Self.serverKeys where ![nil, .object([:]), .text("")].contains(reader.tree.value(at: key)) {
+                let place: String = reader.origins[key].map { "\($0): " } ?? ""
+                self.warnings.append("\(place)\(key) has no effect on a client agent: set it on the servers")
+            }
+        } else if reader.tree.value(at: "acl.default_policy") == .text("deny"), reader.origins["acl"] != nil {
+            // Without that block, it is the old key, which has a warning of its own.
+            features.append(("acl.default_policy", ["acl.enabled"]))
+        }
         if !self.development { features.append(("ui_config", ["ui_config.enabled", "ui"])) }
         for (settings, switches) in features where switches.allSatisfy({ reader.tree.value(at: $0) == nil }) {
             guard let value = reader.tree.value(at: settings), value != .bool(false), value != .object([:]) else {

@@ -95,6 +95,9 @@ struct ConfigurationReader {
         } catch {
             throw .malformed(error.hidingJoinItem(in: text))
         }
+        if let warning = HCLDocument.warningOfRepeat(in: text, syntax: syntax, file: name) {
+            self.warnings.append(warning)
+        }
         self.lay(value, .file(name))
     }
 

@@ -1,5 +1,6 @@
 import APIAnswers
 import APIClient
+import AgentConfig
 import ArgumentParser
 import Files
 import HCL
@@ -130,6 +131,9 @@ enum EntryFile {
             throw CommandFailure("Failed to load data: Failed to read file: \(error.text)")
         }
         let file = path == "-" ? "standard input" : path
+        if let warning = HCLDocument.warningOfRepeat(in: bytes, syntax: .hcl, file: file) {
+            Output.error("Warning: \(warning)")
+        }
         do throws(HCLError) {
             return try HCLDocument.parse(bytes, syntax: .hcl, file: file)
         } catch {

@@ -101,6 +101,9 @@ def test_a_node_shows_its_configured_id_and_takes_it_back(node):
     assert own["Config"]["NodeID"] == own["Member"]["Tags"]["id"] == chosen
     [row] = eventually(lambda: node.get(f"/v1/catalog/nodes?filter=ID%3D%3D%22{chosen}%22"))
     assert row["Node"] == node.name and node.get(f"/v1/catalog/node/{node}")["Node"]["ID"] == chosen
+    for route in ("node", "node-services"):
+        for text in (chosen, chosen[:8].upper()):
+            assert node.get(f"/v1/catalog/{route}/{text}")["Node"] == row
     for named in ({"ID": chosen}, {"ID": chosen, "Node": node.name}):
         assert node.put("/v1/txn", [{"Node": {"Verb": "get", "Node": named}}])["Results"][0]["Node"] == row
     answer = node.ask("/v1/txn", "PUT", [{"Node": {"Verb": "cas", "Node": row}}])
@@ -133,6 +136,35 @@ def test_sessions_and_transactions_name_each_field_without_effect(node):
                 assert ("Colour has no effect" in warnings(answer)) == wanted, (odd, answer)
     both = {"KV": {"Verb": "get-tree", "Key": "a"}, "Node": operations["Node"]}
     assert "only the first" in warnings(node.ask("/v1/txn", "PUT", [both]))
+
+
+def test_each_duplicate_causes_a_warning(node, tmp_path):
+    entry = b'{"Kind":"service-intentions","Name":"db","Sources":[{"Name":"web","Action":"deny","Action":"allow"}]}'
+    assert "Action occurs twice" in warnings(node.ask("/v1/config", "PUT", entry))
+    checks = [{"CheckID": "up", "Status": status} for status in ("critical", "passing")]
+    registration = {"Node": "twice", "Address": "127.0.0.99", "Checks": checks}
+    assert "two checks have the id up" in warnings(node.ask("/v1/catalog/register", "PUT", registration))
+    (tmp_path / "entry.json").write_bytes(entry)
+    written = run(SERAI, "config", "write", f"-http-addr={node.url}", tmp_path / "entry.json")
+    assert "Action is set twice" in written.stderr
+    (tmp_path / "agent.hcl").write_text(f'data_dir = "{tmp_path}"\nservice {{ name = "a", port = 1, port = 2 }}')
+    validated = run(SERAI, "validate", tmp_path / "agent.hcl", check=False)
+    assert "agent.hcl:2:33: port is set twice" in validated.stderr
+
+
+@pytest.mark.parametrize(
+    ("text", "name"),
+    [
+        ('server = true, acl { default_policy = "deny" }', "acl.default_policy"),
+        ("server = true, limits { request_limits { read_rate = 1 } }", "read_rate"),
+        ("log_rotate_bytes = 1", "log_rotate_bytes"),
+        ("autopilot { min_quorum = 3 }", "autopilot"),
+        ('journal_retention = "1h"', "journal_retention"),
+    ],
+)
+def test_an_idle_setting_is_named(tmp_path, text, name):
+    (tmp_path / "agent.hcl").write_text(f'data_dir = "{tmp_path}"\n{text}')
+    assert f"{name} has no effect" in run(SERAI, "validate", tmp_path / "agent.hcl", check=False).stderr
 
 
 def test_the_services_of_gateways(node):

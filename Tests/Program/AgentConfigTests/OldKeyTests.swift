@@ -32,7 +32,10 @@ struct OldKeyTests {
         #expect(found.warnings.count == 1)
         #expect(found.warnings.first?.hasPrefix("-hcl:1:1: \(name) is an old name: use \(named)") == true)
         found.warnings = []
-        #expect(values(in: found) == values(in: try self.made(new)))
+        var newer = try self.made(new)
+        // The old key's own warning says this.
+        newer.warnings.removeAll { $0.hasSuffix("acl.default_policy has no effect without acl.enabled") }
+        #expect(values(in: found) == values(in: newer))
         #expect(values(in: found) != values(in: try self.made("")))
     }
 

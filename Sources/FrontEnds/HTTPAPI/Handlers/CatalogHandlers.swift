@@ -22,6 +22,10 @@ enum CatalogHandlers {
             return try self.decodeRegister(ignored.remainder, datacenter: datacenter)
         }
         try self.check(register, datacenter: datacenter)
+        var checkIDs: Set<String> = []
+        for check in register.checks where !checkIDs.insert(check.id.asciiLowercased).inserted && warnings.count < 32 {
+            warnings.append("two checks have the id \(check.id.prefix(128)), and only the last is kept")
+        }
         if !register.node.id.isEmpty { register.node.takeOwnID(from: api.newestState) }
         if !ttl.isEmpty {
             register.lease = try self.lease(ttl, api.surroundings)
@@ -254,7 +258,7 @@ enum CatalogHandlers {
     static func node(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let name = try self.nodeName(request)
         let filter = try request.filter(.service)
-        return try await api.read(request, isCatalog: true, { $0.nodeServices(name) }) { found, mark in
+        return try await api.read(request, isCatalog: true, { $0.nodeServices(nameOrID: name) }) { found, mark in
             .json(request, mark: mark) { writer in
                 guard let found else { return writer.null() }
                 writer.object { writer in
@@ -276,7 +280,7 @@ enum CatalogHandlers {
     static func nodeServices(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let name = try self.nodeName(request)
         let filter = try request.filter(.service)
-        return try await api.readRegistrations(request, { $0.nodeServices(name) }) { found, mark in
+        return try await api.readRegistrations(request, { $0.nodeServices(nameOrID: name) }) { found, mark in
             .json(request, mark: mark) { writer in
                 writer.object { writer in
                     writer.key("Node")
@@ -302,6 +306,20 @@ enum CatalogHandlers {
         let name = request.restText
         if name.isEmpty { throw APIError(400, "Missing node name") }
         return name
+    }
+}
+
+extension Registry {
+    /// Without a node of this name, it finds the only node whose id begins so. Fewer than 8 digits are more likely a name.
+    fileprivate func nodeServices(nameOrID text: String) -> Answer<NodeServices?> {
+        let named: Answer<NodeServices?> = self.nodeServices(text)
+        guard named.value == nil, (8...36).contains(text.utf8.count),
+            text.utf8.allSatisfy({ $0 == UInt8(ascii: "-") || hexDigit($0) != nil })
+        else { return named }
+        let (id, nodes): (String, Answer<[Node]>) = (text.asciiLowercased, self.allNodes())
+        let found: [Node] = nodes.value.filter { $0.id.asciiLowercased.hasPrefix(id) || $0.shownID.hasPrefix(id) }
+        let answer: Answer<NodeServices?> = found.count == 1 ? self.nodeServices(found[0].name) : named
+        return Answer(value: answer.value, index: answer.index, watch: answer.watch + nodes.watch)
     }
 }
 

@@ -117,6 +117,9 @@ struct TxnDecoder {
             return nil
         }
         kv.verb = known
+        if kv.index != 0, known == .kvSet || known == .kvDelete {
+            self.warnings.append("Index has no effect with the verb \(verb): cas and delete-cas compare it")
+        }
         if !Self.readVerbs.contains(known) { self.hasWrites = true }
         if kv.key.isEmpty && kv.verb != .kvDeleteTree {
             self.refuse(position, "Must provide key")
