@@ -71,7 +71,6 @@ let modules: [Module] = [
     Module(
         path: "State/Registry", imports: ["Units", "JSON", "APIModel", "PersistentMap", "Protocol"],
         products: [protobuf], testProducts: [protobuf]),
-    Module(path: "Operations/Undo", imports: ["Units", "JSON", "Registry"]),
     Module(path: "State/CatalogFilters", imports: ["Units", "JSON", "APIModel", "Filter", "Registry"], tested: false),
     Module(
         path: "Mesh/MeshPolicy",
@@ -83,6 +82,9 @@ let modules: [Module] = [
     Module(
         path: "Access/AccessPolicy",
         imports: ["Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "PreparedQueries", "MeshPolicy"]),
+    Module(
+        path: "Operations/Undo",
+        imports: ["Units", "JSON", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy"]),
     Module(
         path: "State/Replica", imports: ["Units", "PersistentMap", "Protocol", "Raft", "Registry"],
         products: [deque, protobuf], testsCompute: true),
@@ -182,7 +184,7 @@ let modules: [Module] = [
         path: "Operations/Journal",
         imports: [
             "Units", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Threads", "Storage", "Certificates",
-            "ClusterAPI", "Admission",
+            "ClusterAPI", "Admission", "Undo",
         ],
         products: [logging], testImports: ["Protocol", "Raft"]),
     Module(
@@ -258,6 +260,7 @@ let modules: [Module] = [
             "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Diagnosis", "Files", "Threads",
             "Cryptography", "Storage", "Certificates", "Transport", "ClusterAPI", "Audit", "Admission", "Journal",
             "Authentication", "RaftRecovery", "KeyRotation", "Views", "Leases", "NodeParts", "MeshPolicy", "Fairness",
+            "Undo",
         ], products: [nioCore, nioPosix, logging, protobuf]),
     Module(
         path: "Program/LocalAgent",
@@ -373,7 +376,7 @@ let modules: [Module] = [
         imports: [
             "MeshPolicy", "Filter", "Diagnosis", "Certificates", "Doctor",
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
-            "Backups", "RestorePreview", "Admission", "APIAnswers", "Forwarding",
+            "Backups", "RestorePreview", "Admission", "APIAnswers", "Forwarding", "Undo",
         ],
         products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"]),
     Module(
@@ -387,6 +390,7 @@ let modules: [Module] = [
         imports: [
             "Units", "JSON", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "ClusterAPI", "Undo",
             "Authentication", "Forwarding", "HTTPAPI", "ACLRoutes", "OperatorRoutes", "QueryRoutes", "RestorePreview",
+            "Backups", "Protocol",
         ], products: [nioCore, nioPosix], tested: false, optimized: false),
     Module(
         path: "FrontEnds/UIRoutes",
@@ -526,6 +530,7 @@ let modules: [Module] = [
             "ACLRoutes", "APIModel", "AccessPolicy", "AgentRoutes", "AllRoutes", "Audit", "Authentication", "Backups",
             "Certificates", "ClusterAPI", "FakeServer", "HTTPAPI", "Journal", "LocalAgent", "MeshCA", "MeshRoutes",
             "OperatorRoutes", "Protocol", "Registry", "TestSupport", "Units", "VaultCA", "MeshPolicy", "Forwarding",
+            "Undo",
         ],
         products: [logging, nioCore, nioPosix], tested: false, optimized: false),
     Module(path: "Testing/Linearizability", imports: ["JSON"], testsCompute: true),

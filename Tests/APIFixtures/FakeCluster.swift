@@ -7,10 +7,11 @@ import Logging
 import Protocol
 import Registry
 import Synchronization
+import Undo
 import Units
 
 /// A cluster with one server in memory. Proposals are applied to a real registry at once, with increasing indexes.
-public final class FakeCluster: FakeServer, FakeForwarder {
+public final class FakeCluster: FakeServer, FakeForwarder, VersionSource {
     private struct Waiter {
         var id: Int
         var watch: [WatchKey]
@@ -207,8 +208,18 @@ public final class FakeCluster: FakeServer, FakeForwarder {
         }
     }
 
-    /// A real journal, made for each question.
     public func journal(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] {
+        try await self.withJournal { journal throws(ClusterError) in try await journal.rows(query) }
+    }
+
+    public func versions(_ query: VersionQuery) async throws -> VersionList {
+        try await self.withJournal { journal throws(ClusterError) in try await journal.versions(query) }
+    }
+
+    /// A real journal, made for each question.
+    private func withJournal<Value>(_ ask: (Journal) async throws(ClusterError) -> Value) async throws(ClusterError)
+        -> Value
+    {
         try self.check()
         let journal = Journal(
             path: "\(NSTemporaryDirectory())/journal-\(UUID().uuidString).db", sealer: Sealer(.generate()),
@@ -219,7 +230,7 @@ public final class FakeCluster: FakeServer, FakeForwarder {
             for suffix in ["", "-wal", "-shm"] { try? FileManager.default.removeItem(atPath: journal.path + suffix) }
         }
         journal.add(self.state.withLock { $0.changes })
-        return try await journal.rows(query)
+        return try await ask(journal)
     }
 
     public func view(_ consistency: Consistency, timeout: Nanoseconds) async throws(ClusterError) -> ReadView {

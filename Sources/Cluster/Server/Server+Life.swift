@@ -193,7 +193,7 @@ extension Server {
             life.log = nil
             let snapshot = recovery.restored.snapshot.map { log.snapshots.path(of: $0) }
             // The replica's thread passes changes to it at once.
-            let journal = self.journal.start(from: snapshot)
+            let journal = self.journal.start(from: snapshot, at: recovery.restored.snapshot?.index ?? .zero)
             life.threads = Threads(
                 storage: self.storageLoop.start(log),
                 snapshots: self.snapshotLoop.start(from: recovery.restored.snapshot),

@@ -12,6 +12,7 @@ import Storage
 import Synchronization
 import Threads
 import Transport
+import Undo
 import Units
 import Views
 
@@ -159,7 +160,7 @@ public final class Server: Sendable {
         self.storageLoop = storageLoop
         let journal = Journal(
             path: "\(ServerFiles.logDirectory(settings.dataDirectory))/journal.db", sealer: sealer,
-            retention: settings.journalRetention, logger: logger)
+            retention: settings.journalRetention, budget: settings.journalBudget, logger: logger)
         self.journal = journal
         self.snapshotLoop = SnapshotLoop(
             store: files.log.snapshots, journal: journal, logger: logger, report: { loop.report($0) },
@@ -220,4 +221,8 @@ extension Server: ServerAPI {
     public func peerAddresses() async -> [String] {
         self.currentConfiguration.voters.map(\.address).sorted()
     }
+}
+
+extension Server: VersionSource {
+    public func versions(_ query: VersionQuery) async throws -> VersionList { try await self.journal.versions(query) }
 }

@@ -46,6 +46,8 @@ public struct ServerSettings: Sendable {
     public var hasCoordinates = true
     /// How long the journal of changes goes back.
     public var journalRetention = Nanoseconds.seconds(24 * 3600)
+    /// The size of the old values that the journal keeps.
+    public var journalBudget: ByteCount = .mebibytes(64)
     /// The least `DeregisterCriticalServiceAfter` of a check that no agent manages.
     public var minimumDeregisterAfter: Nanoseconds = .seconds(60)
     public var replica = ReplicaSettings()

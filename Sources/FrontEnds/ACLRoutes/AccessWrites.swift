@@ -46,8 +46,12 @@ extension HTTPAPI {
         _ kind: String, _ name: String, _ request: APIRequest,
         _ body: (Registry) throws(AccessRecordError) -> Document
     ) async throws(APIError) {
+        let demanded: UInt64? = try request.demandedIndex
+        var isOutdated: Bool = false
         let isDone = try await self.write(request, needs: .write(.acl)) { documents throws(ClusterError) in
-            try await documents.change(kind, name) { _, registry throws(ClusterError) in
+            try await documents.change(kind, name) { existing, registry throws(ClusterError) in
+                isOutdated = demanded != nil && demanded != existing?.modifyIndex
+                if isOutdated { return .keep }
                 do throws(AccessRecordError) {
                     return .put(try body(registry))
                 } catch {
@@ -56,6 +60,7 @@ extension HTTPAPI {
                 }
             }
         }
+        if isOutdated { throw .otherIndex }
         if !isDone { throw APIError(500, "other requests change this at the same time: try again") }
     }
 
@@ -80,9 +85,11 @@ extension HTTPAPI {
     func delete(_ kind: String, _ name: String, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let registry = try await self.view(.default).registry
         if registry.document(kind, namedExactly: name).value == nil { return .bool(request, true) }
-        _ = try await self.write(request, needs: .write(.acl)) { documents throws(ClusterError) in
-            try await documents.delete(kind, name)
+        let demanded: UInt64? = try request.demandedIndex
+        let isDone: Bool = try await self.write(request, needs: .write(.acl)) { documents throws(ClusterError) in
+            try await documents.delete(kind, name, ifModifiedAt: demanded)
         }
+        if !isDone, demanded != nil { throw .otherIndex }
         return .bool(request, true)
     }
 

@@ -61,7 +61,7 @@ public struct SnapshotDocument: Codable, Sendable {
 /// `/v1/operator/journal`
 public struct JournalChange: Codable, Sendable {
     public var ID: UInt64
-    var Index: UInt64
+    public var Index: UInt64
     public var Time: String
     public var Kind: String
     public var Action: String

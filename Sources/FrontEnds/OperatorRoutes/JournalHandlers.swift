@@ -4,11 +4,13 @@ import ClusterAPI
 import HTTPAPI
 import JSON
 import Registry
+import Undo
 import Units
 
 /// `GET /v1/operator/journal`: what changed, when and by whom. The newest rows come first.
 enum JournalHandlers {
     private static let mostRows = 10_000
+    private static let valueBytesMax: Int = 8192
     /// After a change, others that follow soon are waited for.
     private static let pause = Nanoseconds.milliseconds(100)
 
@@ -43,7 +45,7 @@ enum JournalHandlers {
         guard var mark = waited.mark else { return waited }
         if request.isBlocking { _ = await request.pause(Self.pause) }
         if let name = request.query.first("by"), !name.isEmpty {
-            query.by = self.authors(name, request.caller, registry)
+            query.by = JournalReading.authors(name, request.caller, registry)
         }
         var rows: [JournalRow] = []
         let wanted = query.limit
@@ -58,7 +60,8 @@ enum JournalHandlers {
             if count < query.limit || rows.count == wanted { break }
             (query.before, query.limit) = (oldest, max(wanted, JournalQuery().limit))
         }
-        let names = self.names(of: rows, request.caller, registry)
+        if query.withValues { try await self.addValues(to: &rows, api, request) }
+        let names = JournalReading.names(of: rows.map(\.by), request.caller, registry)
         return .json(request, mark: mark, capacity: rows.count * 300) { writer in
             writer.array(rows) { $0.encode(JournalChange($1, by: names[$1.by] ?? "")) }
         }
@@ -69,12 +72,46 @@ enum JournalHandlers {
         return try await APIError.converting(await server.journal(query))
     }
 
+    /// Gives the rows of keys their previous values, if those are short.
+    private static func addValues(
+        to rows: inout [JournalRow], _ api: HTTPAPI, _ request: APIRequest
+    ) async throws(APIError) {
+        let places: [Int] = rows.indices.reversed().filter {
+            rows[$0].kind == .key && rows[$0].count == 1 && [.changed, .deleted].contains(rows[$0].action)
+                && rows[$0].value == nil
+        }
+        guard let first = places.map({ rows[$0].index }).min(), let last = places.map({ rows[$0].index }).max()
+        else { return }
+        let wanted: Set<Place> = Set(places.map { Place(index: rows[$0].index, key: rows[$0].name) })
+        var query = VersionQuery()
+        query.indexes = first...last
+        query.selectors = [RecordSelector(.key, ByteKey(request.query["key"]), isPrefix: true)]
+        query.admits = { change in
+            guard case .key(let key, let before?, _) = change.subject, !change.isErased else { return false }
+            return before.size <= Self.valueBytesMax && wanted.contains(Place(index: change.index, key: key))
+        }
+        // One transaction may change a key several times.
+        var values: [Place: ArraySlice<[UInt8]?>] = [:]
+        for change in try await JournalReading.versions(query, api, request).changes {
+            guard case .key(let key, let before, _) = change.subject else { continue }
+            values[Place(index: change.index, key: key), default: []].append(before?.value)
+        }
+        for place in places {
+            rows[place].value = values[Place(index: rows[place].index, key: rows[place].name)]?.popFirst() ?? nil
+        }
+    }
+
+    private struct Place: Hashable {
+        var index: LogIndex
+        var key: ByteKey
+    }
+
     // MARK: - Parameters
 
     private static func query(_ parameters: Query) throws(APIError) -> JournalQuery {
         var query = JournalQuery()
-        if let text = self.text("since", parameters) { query.since = try self.time(text, "since") }
-        if let text = self.text("until", parameters) { query.until = try self.time(text, "until") }
+        if let text = self.text("since", parameters) { query.since = try JournalReading.time(text, "since") }
+        if let text = self.text("until", parameters) { query.until = try JournalReading.time(text, "until") }
         if let text = self.text("after", parameters) { query.after = try self.number(text, "after") }
         if let text = self.text("before", parameters) { query.before = try self.number(text, "before") }
         if let text = self.text("limit", parameters) {
@@ -107,37 +144,5 @@ enum JournalHandlers {
             throw APIError(400, "Invalid \(name) \"\(text)\"")
         }
         return number
-    }
-
-    /// A time, or how long ago.
-    private static func time(_ text: String, _ name: String) throws(APIError) -> UInt64 {
-        if let time = RFC3339.parse(text) { return time }
-        guard let ago = GoDuration.parse(text) else {
-            throw APIError(
-                400, "Invalid \(name) \"\(text)\": write a time such as 2026-01-31T14:00:00Z, or a duration such as 1h")
-        }
-        let now = SystemClock.wallTime()
-        return now - min(now, ago.rawValue)
-    }
-
-    // MARK: - Who
-
-    /// The accessors of all tokens with this name or description, and the name itself: it may be an accessor or a node.
-    private static func authors(_ name: String, _ caller: Caller, _ registry: Registry) -> Set<String> {
-        guard caller.permits(.read(.acl)) else { return [name] }
-        let tokens = registry.documents(AccessToken.kind).value.compactMap { AccessToken($0) }
-        return Set(tokens.filter { $0.name == name || $0.description == name }.map(\.id)).union([name])
-    }
-
-    private static func names(
-        of rows: [JournalRow], _ caller: Caller, _ registry: Registry
-    ) -> [String: String] {
-        guard caller.permits(.read(.acl)) else { return [:] }
-        var names: [String: String] = [:]
-        for accessor in Set(rows.map(\.by)) where !accessor.isEmpty {
-            let token = registry.document(AccessToken.kind, namedExactly: accessor).value.flatMap { AccessToken($0) }
-            names[accessor] = token.map { $0.description.isEmpty ? $0.name : $0.description }
-        }
-        return names
     }
 }

@@ -67,7 +67,7 @@ enum QueryHandlers {
         guard let existing = try await self.find(id, api) else { throw .noQuery(id) }
         query.id = existing.id
         if let need = existing.need(.write) { try request.require(need) }
-        try await self.put(query, api, request)
+        try await self.put(query, ifModifiedAt: try request.demandedIndex, api, request)
         return self.warning(about: query, in: .empty)
     }
 
@@ -77,13 +77,13 @@ enum QueryHandlers {
         if existing == nil && request.number == nil { throw .noQuery(id) }
         // If an agent repeats this request, the first attempt may already have deleted the query. The log then returns
         // the first result again.
-        let index: UInt64? = existing == nil ? 0 : nil
+        let index: UInt64? = existing == nil ? 0 : try request.demandedIndex
         let isDeleted = try await api.write(request, needs: existing?.need(.write)) { documents throws(ClusterError) in
             var documents = documents
             documents.author = api.author(of: request)
             return try await documents.delete(PreparedQuery.kind, id.lowercased(), ifModifiedAt: index)
         }
-        if !isDeleted { throw .noQuery(id) }
+        if !isDeleted { throw index ?? 0 == 0 ? .noQuery(id) : .otherIndex }
         return .empty
     }
 
@@ -120,14 +120,16 @@ enum QueryHandlers {
 
     // MARK: - Writing
 
-    private static func put(_ query: PreparedQuery, _ api: HTTPAPI, _ request: APIRequest) async throws(APIError) {
+    private static func put(
+        _ query: PreparedQuery, ifModifiedAt index: UInt64? = nil, _ api: HTTPAPI, _ request: APIRequest
+    ) async throws(APIError) {
         // The checks below tell which names and sessions exist.
         if let need = query.need(.write) { try request.require(need) }
         if let problem = query.problem { throw APIError(500, "Invalid prepared query: \(problem)") }
         try self.check(query, try await api.view(.default).registry)
         let secrets = try api.server.tokenSecrets
         do throws(APIError) {
-            _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
+            let isDone: Bool = try await api.write(request, needs: nil) { documents throws(ClusterError) in
                 var (stored, documents) = (query, documents)
                 documents.author = api.author(of: request)
                 do throws(ClusterError) {
@@ -136,8 +138,9 @@ enum QueryHandlers {
                 } catch .refused(.unavailable, _) {
                     // Older servers must be able to execute it. The leader seals the token after their upgrade.
                 }
-                return try await documents.put(stored.document)
+                return try await documents.put(stored.document, ifModifiedAt: index)
             }
+            if !isDone, index != nil { throw .otherIndex }
         } catch {
             // If another write was faster, the new state gives a better reason for the error.
             try self.check(query, try await api.view(.default).registry)

@@ -60,18 +60,17 @@ struct BackupChoice: Sendable {
     private func add(
         _ kind: RecordKind, _ selectors: [RecordSelector], to planner: inout UndoPlanner
     ) throws(APIError) {
-        func records(of state: Registry) -> [StoredRecord] {
-            StoredRecords(state: state, backup: self.backup, present: self.present, secrets: self.secrets).all(kind)
-        }
-        let (old, new): ([StoredRecord], [StoredRecord]) = (records(of: self.backup), records(of: self.present))
-        let byID: [String: StoredRecord] = Dictionary(new.map { ($0.record.id, $0) }) { first, _ in first }
-        for selector in selectors where !old.contains(where: { selector.chooses($0.record) }) {
+        var records = StoredRecords(earlier: self.backup, present: self.present, secrets: self.secrets)
+        if kind == .policy || kind == .role { records.countLinks() }
+        let old: [(document: Document, name: DocumentName)] = StoredRecords.documents(kind, in: self.backup)
+            .compactMap { document in DocumentName(document).map { (document, $0) } }
+        for selector in selectors where !old.contains(where: { selector.chooses($0.name) }) {
             throw Self.nothing(for: selector)
         }
-        for one in old where selectors.contains(where: { $0.chooses(one.record) }) {
-            let present: StoredRecord? = byID[one.record.id]
-            try self.require(one.needs + (present?.needs ?? []))
-            planner.bringBack(one.record, over: present?.record)
+        for (document, name) in old where selectors.contains(where: { $0.chooses(name) }) {
+            let now: Document? = records.now(document)
+            try self.require(name.needsToWrite + (now.flatMap { DocumentName($0) }?.needsToWrite ?? []))
+            if let record = records.record(document) { planner.bringBack(record, over: now.flatMap(records.record)) }
         }
     }
 

@@ -10,133 +10,151 @@ import QueryRoutes
 import Registry
 import Undo
 
-struct StoredRecord {
-    var record: UndoRecord
-    /// The permissions to read and to write it.
-    var needs: [AccessQuestion] = [.write(.acl)]
-}
-
-/// Reads the records of a state as their routes show them.
+/// Reads versions of records as their routes show them.
 struct StoredRecords {
-    let state: Registry
-    let backup: Registry
-    /// It decides whether a record can come back.
+    /// It has the records that earlier versions refer to.
+    let earlier: Registry
+    /// It decides whether a version can come back.
     let present: Registry
     let secrets: TokenSecrets
+    /// The number of tokens and roles that link each policy or role. Only `countLinks` fills it.
+    private var links: [String: Int] = [:]
 
     private static let foreignSecret: String = "its secret is encrypted with a cluster key that this cluster lacks"
-    /// Later entries need the protocol or the subsets of earlier ones. Other kinds follow these.
-    private static let firstEntries: [ConfigEntry.Kind] = [
-        .mesh, .proxyDefaults, .serviceDefaults, .jwtProvider, .serviceResolver, .serviceSplitter, .serviceRouter,
-    ]
 
-    func all(_ kind: RecordKind) -> [StoredRecord] {
-        switch kind {
-        case .policy: self.policies
-        case .role: self.roles
-        case .bindingRule: self.rules
-        case .config: self.entries
-        case .query: self.queries
-        case .key: []
-        }
+    init(earlier: Registry, present: Registry, secrets: TokenSecrets) {
+        (self.earlier, self.present, self.secrets) = (earlier, present, secrets)
     }
 
-    private var policies: [StoredRecord] {
+    /// For versions from the journal. A role may link a policy that one of these changes has deleted.
+    init(_ changes: [RecordChange], present: Registry, secrets: TokenSecrets) {
+        var earlier: Registry = present
+        for change in changes where !change.isErased {
+            guard case .document(let before?, _) = change.subject, before.kind == StoredAccessPolicy.kind else {
+                continue
+            }
+            if earlier.accessPolicy(before.name).value == nil { earlier.load(before) }
+        }
+        self.init(earlier: earlier, present: present, secrets: secrets)
+    }
+
+    static func documents(_ kind: RecordKind, in state: Registry) -> [Document] {
+        let kinds: [String] =
+            switch kind {
+            case .policy: [StoredAccessPolicy.kind]
+            case .role: [AccessRole.kind]
+            case .bindingRule: [BindingRule.kind]
+            case .config: ConfigEntry.Kind.allCases.map(\.rawValue)
+            case .query: [PreparedQuery.kind]
+            case .key: []
+            }
+        return kinds.flatMap { state.documents($0).value }
+    }
+
+    /// It reads all tokens.
+    mutating func countLinks() {
         let tokens: [AccessToken] = self.present.accessTokens().value
-        let roles: [AccessRole] = self.present.accessRoles().value
-        let links: [String: Int] = Self.counts(tokens.flatMap(\.grants.policies) + roles.flatMap(\.grants.policies))
-        return self.state.accessPolicies().value.map { policy in
-            var record = UndoRecord(
-                .policy, id: policy.id, name: policy.name, modifyIndex: policy.modifyIndex,
-                shown: Self.json { $0.accessPolicy(policy) }, content: policy.hashedBytes)
-            record.obstacle = Self.obstacle(
-                policy.id, namesake: self.present.accessPolicy(named: policy.name).value?.id)
-            record.effect = links[policy.id].map { "tokens and roles that get its permissions again: \($0)" }
-            return StoredRecord(record: record)
-        }
+        let ids: [String] =
+            tokens.flatMap { $0.grants.policies + $0.roles }
+            + self.present.accessRoles().value.flatMap(\.grants.policies)
+        self.links = Dictionary(ids.map { ($0, 1) }, uniquingKeysWith: +)
     }
 
-    private var roles: [StoredRecord] {
-        let links: [String: Int] = Self.counts(self.present.accessTokens().value.flatMap(\.roles))
-        return self.state.accessRoles().value.map { role in
-            var record = UndoRecord(
-                .role, id: role.id, name: role.name, modifyIndex: role.modifyIndex,
-                shown: Self.json { $0.accessRole(role, of: self.state) })
-            // A role may link a deleted policy, and loses that link with its next write.
-            var content: AccessRole = role
-            content.grants.policies = role.grants.policies.filter {
-                self.backup.accessPolicy($0).value != nil || self.present.accessPolicy($0).value != nil
+    /// The present version of the same record; nil if there is none.
+    func now(_ document: Document) -> Document? {
+        self.present.document(document.kind, namedExactly: document.name).value
+    }
+
+    /// A version that this release can't read has an obstacle.
+    func record(_ document: Document) -> UndoRecord? {
+        guard let name = DocumentName(document) else { return nil }
+        var record = UndoRecord(
+            name.kind, id: name.id, name: name.name, modifyIndex: document.modifyIndex, shown: .null)
+        let filled: UndoRecord? =
+            switch name.kind {
+            case .policy: StoredAccessPolicy(document).flatMap { self.policy($0, record) }
+            case .role: AccessRole(document).flatMap { self.role($0, record) }
+            case .bindingRule: BindingRule(document).flatMap { self.rule($0, record) }
+            case .config: ConfigEntry(document).flatMap { self.entry($0, record) }
+            case .query: PreparedQuery(document).flatMap { self.query($0, record) }
+            case .key: nil
             }
-            record.content = content.hashedBytes
-            record.obstacle = Self.obstacle(role.id, namesake: self.present.accessRole(named: role.name).value?.id)
-            record.effect = links[role.id].map { "tokens that get its permissions again: \($0)" }
-            return StoredRecord(record: record)
+        record.obstacle = "this version of Serai can't read it"
+        record = filled ?? record
+        if !document.alias.isEmpty {
+            record.namesake = self.present.document(document.kind, document.alias).value?.name
         }
-    }
-
-    private var rules: [StoredRecord] {
-        self.state.bindingRules().value.map { rule in
-            var record = UndoRecord(
-                .bindingRule, id: rule.id, name: "\(rule.method)/\(rule.id)", modifyIndex: rule.modifyIndex,
-                shown: Self.json { $0.bindingRule(rule, in: NamedDefaults()) })
-            let method: AuthMethod? = self.present.authMethod(rule.method).value
-            if method == nil { record.obstacle = "its auth method is gone" }
-            if method?.createIndex != self.state.authMethod(rule.method).value?.createIndex {
-                record.effect = "its auth method was created anew, and may admit others"
-            }
-            return StoredRecord(record: record)
+        if let primary = self.present.primaryDatacenter, Registry.sharedKinds.contains(document.kind) {
+            record.obstacle = "the primary datacenter writes it: run the command with -datacenter=\(primary)"
         }
+        return record
     }
 
-    private var entries: [StoredRecord] {
-        let kinds: [ConfigEntry.Kind] =
-            Self.firstEntries + ConfigEntry.Kind.allCases.filter { !Self.firstEntries.contains($0) }
-        let all: [ConfigEntry] = kinds.flatMap { self.state.configEntries($0).value }
-        // An allow for any destination must not return before the denies for single ones.
-        let isLast: (ConfigEntry) -> Bool = { $0.kind == .serviceIntentions && $0.name == "*" }
-        return (all.filter { !isLast($0) } + all.filter(isLast)).map { entry in
-            let hasKey: Bool = entry.kind == .inlineCertificate && !entry.privateKey.isEmpty
-            let key: String? =
-                hasKey ? try? self.secrets.openKey(entry.privateKey, ofCertificate: entry.documentName) : nil
-            var record = UndoRecord(
-                .config, id: "\(entry.kind.rawValue)/\(entry.documentName)",
-                name: "\(entry.kind.rawValue)/\(entry.name)",
-                modifyIndex: entry.modifyIndex, shown: Self.json { $0.raw(json: entry.shown(openedKey: key)) })
-            if hasKey, key == nil { record.obstacle = Self.foreignSecret }
-            let needs: [AccessQuestion?] = [entry.kind.needToWrite(entry.name), entry.kind.needToRead(entry.name)]
-            return StoredRecord(record: record, needs: needs.compactMap { $0 })
+    private func policy(_ policy: StoredAccessPolicy, _ empty: UndoRecord) -> UndoRecord? {
+        self.noting("tokens and roles", Self.filled(empty, content: policy.hashedBytes) { $0.accessPolicy(policy) })
+    }
+
+    private func role(_ role: AccessRole, _ empty: UndoRecord) -> UndoRecord? {
+        // A role may link a deleted policy, and loses that link with its next write.
+        var (content, names): (AccessRole, Registry) = (role, self.earlier)
+        for id in role.grants.policies where names.accessPolicy(id).value == nil {
+            if let policy = self.present.accessPolicy(id).value { names.load(policy.document) }
         }
+        content.grants.policies = role.grants.policies.filter { names.accessPolicy($0).value != nil }
+        return self.noting(
+            "tokens", Self.filled(empty, content: content.hashedBytes) { $0.accessRole(role, of: names) })
     }
 
-    private var queries: [StoredRecord] {
-        self.state.preparedQueries().value.map { query in
-            var record = UndoRecord(
-                .query, id: query.id, name: query.name.isEmpty ? query.id : query.name, modifyIndex: query.modifyIndex,
-                shown: Self.json { $0.preparedQuery(query, for: .everybody, self.secrets) })
-            let namesake: Document? =
-                query.alias.isEmpty ? nil : self.present.document(PreparedQuery.kind, query.alias).value
-            record.obstacle = Self.obstacle(query.id, namesake: namesake?.name)
-            if query.opened(self.secrets).token == PreparedQuery.hiddenToken { record.obstacle = Self.foreignSecret }
-            if !query.session.isEmpty, self.present.session(query.session).value == nil {
-                record.obstacle = "its session has ended"
-            }
-            return StoredRecord(record: record, needs: [.write(.acl)] + (query.need(.write).map { [$0] } ?? []))
+    private func noting(_ holders: String, _ record: UndoRecord?) -> UndoRecord? {
+        guard var record, let count = self.links[record.id] else { return record }
+        record.effectOfReturn = "\(holders) that get its permissions again: \(count)"
+        record.effectOfDeletion = "\(holders) that lose its permissions: \(count)"
+        return record
+    }
+
+    private func rule(_ rule: BindingRule, _ empty: UndoRecord) -> UndoRecord? {
+        var record: UndoRecord? = Self.filled(empty) { $0.bindingRule(rule, in: NamedDefaults()) }
+        guard let method = self.present.authMethod(rule.method).value else {
+            record?.obstacle = "its auth method is gone"
+            return record
         }
+        if method.createIndex > rule.createIndex
+            || method.createIndex != self.earlier.authMethod(rule.method).value?.createIndex
+        {
+            record?.effectOfReturn = "its auth method was created anew, and may admit others"
+        }
+        return record
     }
 
-    private static func obstacle(_ id: String, namesake: String?) -> String? {
-        namesake.flatMap { $0 == id ? nil : "\($0) has its name now: rename or delete that one" }
+    private func entry(_ entry: ConfigEntry, _ empty: UndoRecord) -> UndoRecord? {
+        let hasKey: Bool = entry.kind == .inlineCertificate && !entry.privateKey.isEmpty
+        let key: String? = hasKey ? try? self.secrets.openKey(entry.privateKey, ofCertificate: entry.documentName) : nil
+        // The routes for single intentions and for entries spell a source differently. Its normal form is the same.
+        var record: UndoRecord? = Self.filled(empty, content: entry.kind == .serviceIntentions ? entry.body : nil) {
+            $0.raw(json: entry.shown(openedKey: key))
+        }
+        if hasKey, key == nil { record?.obstacle = Self.foreignSecret }
+        return record
     }
 
-    private static func counts(_ ids: [String]) -> [String: Int] {
-        Dictionary(ids.map { ($0, 1) }, uniquingKeysWith: +)
+    private func query(_ query: PreparedQuery, _ empty: UndoRecord) -> UndoRecord? {
+        var record: UndoRecord? = Self.filled(empty) { $0.preparedQuery(query, for: .everybody, self.secrets) }
+        if query.opened(self.secrets).token == PreparedQuery.hiddenToken { record?.obstacle = Self.foreignSecret }
+        if !query.session.isEmpty, self.present.session(query.session).value == nil {
+            record?.obstacle = "its session has ended"
+        }
+        return record
     }
 
-    /// The routes write valid JSON. Null would be refused by the write.
-    private static func json(_ write: (inout JSONWriter) -> Void) -> JSONValue {
+    private static func filled(
+        _ empty: UndoRecord, content: [UInt8]? = nil, _ write: (inout JSONWriter) -> Void
+    ) -> UndoRecord? {
         var writer = JSONWriter()
         write(&writer)
         let bytes: [UInt8] = writer.bytes()
-        return (try? JSONValue.parse(bytes)) ?? .null
+        return (try? JSONValue.parse(bytes)).map {
+            UndoRecord(
+                empty.kind, id: empty.id, name: empty.name, modifyIndex: empty.modifyIndex, shown: $0, content: content)
+        }
     }
 }

@@ -3,19 +3,15 @@ import ClusterAPI
 import Forwarding
 import HTTPAPI
 import NIOCore
-import NIOPosix
 import OperatorRoutes
 import Registry
 import RestorePreview
 import Undo
 import Units
 
-/// The routes that plan the return of chosen records. They write nothing.
+/// The routes for earlier versions of records. A plan writes nothing: the client sends its writes.
 public struct UndoRoutes: Sendable {
     private let snapshot: any SnapshotAPI
-    private static let selectorsMax: Int = 64
-    /// The default limit. The client's agent may have it even if this server has a higher one.
-    private static let transactionBytesMax: Int = 512 << 10
 
     public init(snapshot: any SnapshotAPI) { self.snapshot = snapshot }
 
@@ -23,7 +19,14 @@ public struct UndoRoutes: Sendable {
         [
             Route(
                 .post, "/v1/snapshot/plan", self.plan, of: .operator, needs: .single(.write, .acl), body: .stream,
-                audit: .read, retry: .always)
+                audit: .read, retry: .always),
+            Route(
+                .get, "/v1/operator/journal/undo", UndoHandler(snapshot: self.snapshot).plan, of: .operator,
+                needs: .byContent),
+            Route(.get, "/v1/operator/journal/history", HistoryHandlers.list, of: .operator, needs: .byContent),
+            Route(
+                .delete, "/v1/operator/journal/history", HistoryHandlers.erase, of: .operator,
+                needs: .single(.write, .operator), retry: .always),
         ]
     }
 
@@ -37,28 +40,12 @@ public struct UndoRoutes: Sendable {
             refusal.closes = true
             throw refusal
         }
-        // Large states take seconds.
-        let result: Result<UndoPlan, APIError>? = try? await NIOThreadPool.singleton.runIfActive {
-            Result { () throws(APIError) -> UndoPlan in try choice.plan() }
-        }
-        guard let plan = try result?.get() else { throw APIError(ClusterError.shuttingDown) }
-        return .json(request, encoding: plan)
+        return try await Planning.onPool { () throws(APIError) in .json(request, encoding: try choice.plan()) }
     }
 
     private func choice(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> BackupChoice {
-        let texts: [String] = request.query.all("only")
-        guard (1...Self.selectorsMax).contains(texts.count) else {
-            throw APIError(400, "name the records with 1 to \(Self.selectorsMax) parameters such as ?only=key:shop/")
-        }
-        var selectors: [RecordSelector] = []
-        do throws(RecordSelector.Invalid) {
-            for text in texts { selectors.append(try RecordSelector(text)) }
-        } catch {
-            throw APIError(400, error.text)
-        }
-        let planner = UndoPlanner(
-            overwrites: try request.flag("overwrite") == true, operationsMax: api.settings.txnMaximumOperations,
-            bytesMax: min(api.settings.txnMaximumBody.rawValue, Self.transactionBytesMax))
+        let selectors: [RecordSelector] = try Planning.selectors("only", request, areNeeded: true)
+        let planner: UndoPlanner = try Planning.planner(api, request)
         let secrets: TokenSecrets = try api.server.tokenSecrets
         let backup: ReadBackup
         do throws(ClusterError) {

@@ -8,47 +8,65 @@ import Synchronization
 import Threads
 import Units
 
-/// The journal of what changed, when and by whom, on a thread of its own. Writes never wait for it. It is the same on every
-/// server, and travels with snapshots.
+/// The journal of what changed, when and by whom, on a thread of its own. Writes never wait for it. Its rows are the same on
+/// every server, and travel with snapshots. Its old values don't: see `VersionKeeper`.
 ///
 /// Unchecked: only the journal's thread uses the variables.
 public final class Journal: @unchecked Sendable {
-    private enum Item: Sendable {
-        case changes([LoggedChanges])
-        case snapshot(path: String)
+    enum Item: Sendable {
+        case changes([LoggedChanges], bytes: Int)
+        case snapshot(path: String, index: LogIndex)
+        case flush(through: LogIndex, Inbox<Bool>)
         case question(@Sendable (Journal) -> Void)
         case stop
     }
 
-    private let inbox = Inbox<Item>(limit: 10_000)
+    /// Questions and changes have bounds of their own, so that no reader pushes them out.
+    let inbox = Inbox<Item>(limit: .max)
+    let questions = WaitingQuestions()
+    /// The log entries in the queue, and the bytes of their values.
+    private let queuedEntries = Atomic(0)
+    private let queuedBytes = Atomic(0)
     /// True while the queue is full. The log says it once.
     private let isFull = Atomic(false)
+    /// The last log entry that the queue had no room for.
+    private let dropped = Atomic<UInt64>(0)
     public let path: String
-    private let sealer: Sealer
+    let sealer: Sealer
     /// How long rows are kept.
     private let retention: Nanoseconds
+    /// The bytes of old values that are kept.
+    private let budget: Int
     private let logger: Logger
-    private var storage: JournalStorage?
+    private(set) var storage: JournalStorage?
+    private(set) var keeper: VersionKeeper?
+    /// The last log entry whose changes will never arrive.
+    private var missed: LogIndex = .zero
     private var digest = JournalDigest()
     private var trimmedAt: UInt64 = 0
     /// When the newest change has arrived.
     private var changedAt: Instant = SystemClock.now()
-    private var lastProblem = ""
+    private(set) var lastProblem = ""
     private var shrinkFailure: String?
     /// Set while another process locks the file: what the journal gets as soon as the file is free.
     private var waiting: (snapshot: String?, changes: [LoggedChanges])?
 
     /// Changes are collected for this time, in microseconds.
     private static let pause: UInt32 = 50_000
-    /// How long a question waits for its answer.
-    private static let timeLimit = Nanoseconds.seconds(10)
+    private static let queuedEntriesMax: Int = 200_000
+    /// Beyond these bytes and the budget, changes wait without their values.
+    private static let queuedBytesMax: Int = 64 << 20
     /// The number of log entries whose changes wait for a locked file. The newest stay.
     private static let waitingMax = 10_000
     private static let rowsMax: Int64 = 100_000
+    /// These two are for the values in rows of 0.5.0 and older.
     private static let valuesMax: UInt64 = 20_000
     private static let valueTime: UInt64 = 3600 * JournalDigest.secondNanoseconds
 
-    public init(path: String, sealer: Sealer, retention: Nanoseconds, logger: Logger) {
+    public init(
+        path: String, sealer: Sealer, retention: Nanoseconds, budget: ByteCount = .mebibytes(64), logger: Logger
+    ) {
+        self.budget = budget.rawValue
         self.path = path
         self.sealer = sealer
         self.retention = retention
@@ -57,26 +75,37 @@ public final class Journal: @unchecked Sendable {
 
     // MARK: - Writing
 
-    /// - Parameter snapshot: the path of the snapshot from which this server starts. It fills a journal that is behind.
-    public func start(from snapshot: String?) -> WorkerThread {
+    /// - Parameters:
+    ///   - snapshot: the path of the snapshot from which this server starts. It fills a journal that is behind.
+    ///   - index: its last entry.
+    public func start(from snapshot: String?, at index: LogIndex = .zero) -> WorkerThread {
         self.inbox.reopen()
         return WorkerThread(name: "serai-journal") {
+            self.missed = index
             self.open(snapshot)
             while let items = self.inbox.take(timeout: .seconds(60)) {
                 var changes: [LoggedChanges] = []
                 for item in items {
-                    if case .changes(let more) = item {
+                    if case .changes(let more, let bytes) = item {
                         changes += more
+                        self.queuedEntries.subtract(more.count, ordering: .relaxed)
+                        self.queuedBytes.subtract(bytes, ordering: .relaxed)
                         continue
                     }
                     self.write(&changes)
                     switch item {
                     case .changes: break
-                    case .snapshot(let path): self.adopt(path)
+                    case .snapshot(let path, let index):
+                        self.missed = max(self.missed, index)
+                        self.adopt(path)
+                        self.write(&changes)
+                    case .flush(let index, let done):
+                        self.write(&changes, mark: index)
+                        done.post(true)
                     case .question(let answer): answer(self)
                     case .stop:
                         self.inbox.close()
-                        self.storage = nil
+                        (self.keeper, self.storage) = (nil, nil)
                         return
                     }
                 }
@@ -91,18 +120,29 @@ public final class Journal: @unchecked Sendable {
     }
 
     public func stop(_ thread: WorkerThread) {
-        self.inbox.post(.stop, always: true)
+        self.inbox.post(.stop)
         thread.join(timeout: .seconds(20))
     }
 
     public func add(_ changes: [LoggedChanges]) {
-        let isTaken = self.inbox.post(.changes(changes))
+        let isTaken: Bool = self.queuedEntries.load(ordering: .relaxed) < Self.queuedEntriesMax
+        if isTaken {
+            let hasRoom: Bool = self.queuedBytes.load(ordering: .relaxed) < Self.queuedBytesMax + self.budget
+            let bytes: Int = hasRoom ? changes.reduce(0) { $0 + $1.valueBytes } : 0
+            self.queuedEntries.add(changes.count, ordering: .relaxed)
+            self.queuedBytes.add(bytes, ordering: .relaxed)
+            self.inbox.post(.changes(hasRoom ? changes : changes.map(\.withoutValues), bytes: bytes))
+        } else if let last = changes.last {
+            self.dropped.store(last.index.rawValue, ordering: .releasing)
+        }
         if self.isFull.exchange(!isTaken, ordering: .relaxed) || isTaken { return }
         self.logger.warning("some changes are missing in the journal, because it could not be written fast enough")
     }
 
     /// Called when this server has received a snapshot in place of its log.
-    public func replaced(by snapshot: String) { self.inbox.post(.snapshot(path: snapshot), always: true) }
+    public func replaced(by snapshot: String, at index: LogIndex) {
+        self.inbox.post(.snapshot(path: snapshot, index: index))
+    }
 
     private func open(_ snapshot: String?) {
         for attempt in 0..<2 {
@@ -111,13 +151,14 @@ public final class Journal: @unchecked Sendable {
                 self.storage = storage
                 self.digest = try JournalDigest(try storage.state()) { ids throws(StorageError) in try storage.rows(ids)
                 }
+                self.keeper = try VersionKeeper(in: storage, sealer: self.sealer, budget: self.budget)
                 break
             } catch {
-                self.storage = nil
+                (self.keeper, self.storage) = (nil, nil)
                 self.digest = JournalDigest()
                 self.note(error)
                 if case .locked = error { self.waiting = (snapshot, []) }
-                // Everything in a damaged journal is also in the snapshot and the log.
+                // The rows of a damaged journal are also in the snapshot and the log.
                 guard case .corrupt = error, attempt == 0 else { return }
                 for suffix in ["", "-wal", "-shm"] { unlink(self.path + suffix) }
             }
@@ -129,9 +170,10 @@ public final class Journal: @unchecked Sendable {
     private func reopen(_ changes: inout [LoggedChanges]) {
         guard let waiting = self.waiting else { return }
         self.waiting = nil
-        changes = waiting.changes + changes
+        changes = waiting.changes + changes.map(\.withoutValues)
         self.open(waiting.snapshot)
         if self.waiting == nil { return }
+        if let last = changes.dropLast(Self.waitingMax).last { self.missed = max(self.missed, last.index) }
         self.waiting?.changes = changes.suffix(Self.waitingMax)
         changes = []
     }
@@ -148,19 +190,26 @@ public final class Journal: @unchecked Sendable {
         }
     }
 
-    private func write(_ changes: inout [LoggedChanges]) {
+    /// - Parameter mark: all changes up to this entry have arrived.
+    private func write(_ changes: inout [LoggedChanges], mark: LogIndex? = nil) {
         self.reopen(&changes)
-        if changes.isEmpty { return }
         defer { changes.removeAll() }
-        guard let storage else { return }
-        self.changedAt = SystemClock.now()
-        var rows = self.digest.add(changes)
-        for position in rows.indices {
-            guard let value = rows[position].value else { continue }
-            rows[position].value = try? self.sealer.seal(value, context: Self.context(rows[position].id))
+        guard let storage, let keeper else { return }
+        keeper.miss(through: max(self.missed, LogIndex(self.dropped.load(ordering: .acquiring))))
+        if changes.isEmpty, mark == nil, keeper.missed == nil { return }
+        if !changes.isEmpty { self.changedAt = SystemClock.now() }
+        let rows: [JournalRow] = self.digest.add(changes)
+        do throws(StorageError) {
+            try storage.together {
+                try storage.write(rows, self.digest.state)
+                try keeper.add(changes, mark: mark)
+            }
+        } catch {
+            keeper.fail(through: changes.last?.index ?? .zero)
+            return self.note(error)
         }
         do throws(StorageError) {
-            try storage.write(rows, self.digest.state)
+            try keeper.scrubIfNeeded()
             try self.trim(storage, at: self.digest.newest)
             self.lastProblem = ""
         } catch {
@@ -184,6 +233,12 @@ public final class Journal: @unchecked Sendable {
         if minute == self.trimmedAt { return }
         self.trimmedAt = minute
         let next = self.digest.lastID + 1
+        do throws(StorageError) {
+            try storage.together { try self.keeper?.trim(before: newest - min(newest, self.retention.rawValue)) }
+        } catch {
+            self.keeper?.fail(through: .zero)
+            throw error
+        }
         let failure: String? = try storage.trim(
             mostRows: Self.rowsMax, rowsBeforeTime: newest - min(newest, self.retention.rawValue),
             valuesBefore: next - min(next, Self.valuesMax), valuesBeforeTime: newest - min(newest, Self.valueTime))
@@ -203,65 +258,11 @@ public final class Journal: @unchecked Sendable {
             metadata: ["file": "\(self.path)", "reason": "\(error)"])
     }
 
-    private static func context(_ id: UInt64) -> String { "journal/\(id)" }
-
-    // MARK: - Reading
-
-    /// The result contains every change that was added before. The newest rows come first.
-    public func rows(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] {
-        let reply = Reply()
-        // The disk may be stuck, and a stopping thread answers no more.
-        let timer = Task {
-            try await Task.sleep(nanoseconds: Self.timeLimit.rawValue)
-            reply.give(.failure(.overloaded(leaderOnly: false)))
-        }
-        defer { timer.cancel() }
-        let result = await withCheckedContinuation { continuation in
-            reply.expect(continuation)
-            let isTaken = self.inbox.post(.question { if reply.isAwaited { reply.give($0.answer(query)) } })
-            if !isTaken { reply.give(.failure(self.inbox.isClosed ? .shuttingDown : .overloaded(leaderOnly: false))) }
-        }
-        return try result.get()
-    }
-
-    /// Passes the first result on, and ignores all others.
-    private final class Reply: Sendable {
-        typealias Value = Result<[JournalRow], ClusterError>
-        private let waiting = Mutex<CheckedContinuation<Value, Never>?>(nil)
-
-        var isAwaited: Bool { self.waiting.withLock { $0 != nil } }
-        func expect(_ continuation: CheckedContinuation<Value, Never>) { self.waiting.withLock { $0 = continuation } }
-
-        func give(_ value: Value) {
-            let continuation = self.waiting.withLock { waiting in
-                defer { waiting = nil }
-                return waiting
-            }
-            continuation?.resume(returning: value)
-        }
-    }
-
-    private func answer(_ query: JournalQuery) -> Result<[JournalRow], ClusterError> {
-        guard let storage else {
-            return .failure(.refused(.failed, "the journal can't be read: \(self.lastProblem)"))
-        }
-        do throws(StorageError) {
-            var rows = try storage.rows(query)
-            for position in rows.indices {
-                let row = rows[position]
-                guard let value = row.value else { continue }
-                rows[position].value =
-                    query.withValues ? try? self.sealer.open(value, context: Self.context(row.id)) : nil
-            }
-            return .success(rows)
-        } catch {
-            return .failure(.refused(.failed, "the journal can't be read: \(error)"))
-        }
-    }
-
     /// Blocks until everything that was added before is in the file.
-    public func flush() {
+    /// - Parameter index: all changes up to this entry were added.
+    public func flush(through index: LogIndex) {
         let done = Inbox<Bool>(limit: 1)
-        if self.inbox.post(.question { _ in done.post(true) }) { _ = done.take(timeout: .seconds(10)) }
+        self.inbox.post(.flush(through: index, done))
+        if !self.inbox.isClosed { _ = done.take(timeout: .seconds(10)) }
     }
 }

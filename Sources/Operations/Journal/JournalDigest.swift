@@ -75,7 +75,7 @@ struct JournalDigest: Sendable {
         if self.counts[kind, default: 0] >= Self.mostRows(of: kind) {
             var rest = self.rests[kind] ?? self.row(kind, .changed, "", entry)
             if self.rests[kind] == nil { rest.count = 0 }
-            if case .keys(_, let count) = change { rest.count += UInt64(count) } else { rest.count += 1 }
+            if case .keys(let tree) = change { rest.count += UInt64(tree.count) } else { rest.count += 1 }
             self.rests[kind] = rest
             counted.insert(kind)
             return
@@ -161,9 +161,9 @@ struct JournalDigest: Sendable {
     private mutating func rows(of change: Change, _ kind: JournalRow.Kind, _ entry: LoggedChanges) -> [JournalRow] {
         switch change {
         case .key(let change): return [self.row(of: change, entry)]
-        case .keys(let prefix, let count):
-            var row = self.row(.key, .deleted, prefix, entry)
-            row.count = UInt64(count)
+        case .keys(let tree):
+            var row = self.row(.key, .deleted, tree.prefix, entry)
+            row.count = UInt64(tree.count)
             return [row]
         case .node(let before, let after):
             guard let node = after ?? before else { return [] }
@@ -205,9 +205,7 @@ struct JournalDigest: Sendable {
             case .locked: .locked
             case .unlocked: .unlocked
             }
-        var row = self.row(.key, action, change.key, entry)
-        row.value = change.before
-        return row
+        return self.row(.key, action, change.key, entry)
     }
 
     private mutating func row(_ before: HealthCheck?, _ after: HealthCheck?, _ entry: LoggedChanges) -> JournalRow? {

@@ -41,10 +41,30 @@ public struct RecordSelector: Sendable, Equatable {
         self.name = kind == .key ? ByteKey(name) : ByteKey(String(decoding: name, as: UTF8.self).asciiLowercased)
     }
 
-    public func chooses(_ record: UndoRecord) -> Bool {
+    public init(_ kind: RecordKind, _ name: ByteKey, isPrefix: Bool) {
+        (self.kind, self.name, self.isPrefix) = (kind, name, isPrefix)
+        self.text = "\(kind.rawValue):\(name)\(isPrefix ? "*" : "")"
+    }
+
+    public func chooses(_ record: DocumentName) -> Bool {
         record.kind == self.kind
             && (self.isPrefix
                 ? ByteKey(record.name.asciiLowercased).hasPrefix(self.name)
                 : [record.name, record.id].contains { ByteKey($0.asciiLowercased) == self.name })
+    }
+
+    public func chooses(key: ArraySlice<UInt8>) -> Bool {
+        self.kind == .key && (self.isPrefix || key.count == self.name.count) && key.starts(with: self.name.bytes)
+    }
+
+    /// A record that was renamed is chosen by both names.
+    public func chooses(_ change: RecordChange) -> Bool {
+        if case .key(let key, _, _) = change.subject { return self.chooses(key: key.bytes[...]) }
+        return self.kind != .key && change.documents.contains { self.chooses($0) }
+    }
+
+    /// True if it may choose a key with this prefix.
+    public func reaches(below prefix: ByteKey) -> Bool {
+        self.kind == .key && (self.name.hasPrefix(prefix) || self.isPrefix && prefix.hasPrefix(self.name))
     }
 }

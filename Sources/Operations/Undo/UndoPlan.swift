@@ -3,10 +3,14 @@ public struct UndoPlan: Sendable, Equatable, Codable {
     public struct Change: Sendable, Equatable, Codable {
         public var Kind: RecordKind
         public var Name: String
-        /// What the record is now; nil if it is missing. A key shows only its size and flags, because it may be a secret.
+        /// The present content; nil if the record is missing. A key shows only its size and flags, because it may be a secret.
         public var Before: String?
-        public var After: String
-        /// What else the write changes.
+        /// Nil if the record is deleted.
+        public var After: String?
+        /// The values of a key, if they were asked for and are short texts.
+        public var ValueBefore: String?
+        public var ValueAfter: String?
+        /// The further effect of the write.
         public var Effect: String?
     }
 
@@ -39,4 +43,20 @@ public struct UndoPlan: Sendable, Equatable, Codable {
     public var Unchanged: Int = 0
     /// Warnings about the source of the records.
     public var Warnings: [String] = []
+    public var Missing: MissingValues?
+    /// The beginning of the chosen time. A second run needs it in place of a duration.
+    public var Since: String?
+
+    public init() {}
+}
+
+/// Old values that the journal may lack.
+public struct MissingValues: Sendable, Equatable, Codable {
+    /// The journal has all later ones.
+    public var Until: String
+    public var Reason: String
+    /// The newest scheduled backup from before the chosen changes.
+    public var Backup: String?
+
+    public init(Until: String, Reason: String) { (self.Until, self.Reason) = (Until, Reason) }
 }

@@ -12,8 +12,11 @@ public struct UndoRecord: Sendable {
     public var content: [UInt8]
     /// Why this version can't come back.
     public var obstacle: String?
-    /// What else its return changes.
-    public var effect: String?
+    /// The id of the record that has its name now.
+    public var namesake: String?
+    /// The further effect of its return.
+    public var effectOfReturn: String?
+    public var effectOfDeletion: String?
 
     /// - Parameters:
     ///   - shown: as its route shows it, with its secrets.
@@ -27,8 +30,10 @@ public struct UndoRecord: Sendable {
         self.content = content ?? body.encoded()
     }
 
+    var isIntentions: Bool { self.kind == .config && self.id.hasPrefix("service-intentions/") }
+
     /// For people. It has no secrets.
-    var text: String {
+    public var text: String {
         var writer = JSONWriter(pretty: true)
         writer.value(self.body.without(["PrivateKey", "Token"]))
         return writer.text()
@@ -36,7 +41,7 @@ public struct UndoRecord: Sendable {
 }
 
 extension JSONValue {
-    fileprivate func without(_ names: [String]) -> JSONValue {
+    func without(_ names: [String]) -> JSONValue {
         guard case .object(let fields) = self else { return self }
         return .object(fields.filter { !names.contains($0.name) })
     }

@@ -54,6 +54,7 @@ extension RunningAgent {
         settings.joinToken = token
         settings.joinTokenFile = configuration.joinTokenFile
         settings.journalRetention = configuration.journalRetention
+        settings.journalBudget = configuration.journalBudget
         settings.replica = configuration.replica
         settings.replica.datacenter = configuration.datacenter
         settings.autopilot = configuration.autopilot

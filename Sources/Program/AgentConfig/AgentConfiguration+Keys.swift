@@ -258,6 +258,10 @@ enum ConfigurationKeys {
             "journal_retention", .duration(\.journalRetention), default: "24h",
             "on servers: retention period of the change journal; the same on each; only in Serai"),
         .used(
+            "journal_value_bytes", .bytes(\.journalBudget, .range(0...1 << 30)), default: "67108864",
+            "on servers: bytes of old values that the journal keeps for `serai undo`; 0 keeps none; up to 1 GiB; only in Serai"
+        ),
+        .used(
             "performance.raft_multiplier", .count, default: "1",
             "1 to 10: multiplies the timings that `raft` does not set; for slow networks"),
         .used(

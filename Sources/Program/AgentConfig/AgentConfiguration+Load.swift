@@ -135,7 +135,8 @@ extension AgentConfiguration {
     }
 
     private static let serverKeys: [String] = [
-        "acl.tokens.initial_management", "autopilot", "config_entries", "journal_retention", "reconnect_timeout",
+        "acl.tokens.initial_management", "autopilot", "config_entries", "journal_retention", "journal_value_bytes",
+        "reconnect_timeout",
     ]
 
     /// Names the settings of features that nothing turns on. A feature that is turned off on purpose causes no warning.

@@ -155,6 +155,7 @@ public struct AgentConfiguration: Sendable {
     public var configEntries: [ConfigEntry] = []
 
     public var journalRetention: Nanoseconds = .seconds(24 * 3600)
+    public var journalBudget: ByteCount = .mebibytes(64)
 
     /// The `service` and `services` definitions of all files in the order read. All have passed `validate()`, and their
     /// ids are unique.

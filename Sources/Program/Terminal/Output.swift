@@ -16,7 +16,7 @@ public enum Output {
     /// A name within a line. A terminal gets no line end from it either.
     public static func name(_ text: String) -> String { self.isTerminal ? text.printable : text }
 
-    private static let isTerminal: Bool = isatty(1) == 1
+    public static let isTerminal: Bool = isatty(1) == 1
     private static let bold: String = "\u{1B}[1m"
     private static let plain: String = "\u{1B}[0m"
 

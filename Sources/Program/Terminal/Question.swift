@@ -6,6 +6,9 @@ public enum Question {
     /// False if any standard stream is redirected, and for a job in the background. A program is at work then.
     public static var canBeAsked: Bool { (0...2).allSatisfy { isatty($0) == 1 } && tcgetpgrp(0) == getpgrp() }
 
+    /// A typed command leads its process group. The commands of a script don't, and must not wait for an answer.
+    public static var isTyped: Bool { self.canBeAsked && getpgrp() == getpid() }
+
     /// True only for the answer `yes`. Ten minutes without an answer count as a no.
     public static func isAgreed(_ question: String) -> Bool {
         Output.errorBytes(question)

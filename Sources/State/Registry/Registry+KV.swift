@@ -145,17 +145,20 @@ extension Registry {
 
     /// A single tombstone at the prefix stands for the whole tree.
     mutating func deleteTree(_ prefix: ByteKey, _ context: inout ApplyContext) {
-        var count: Int = 0
+        var (count, bytes): (Int, Int) = (0, 0)
+        let before: PersistentMap<ByteKey, HashedRow<KVEntry>> = self.kv.rows
         var locks: [ByteKey] = []
         self.kv.removeAll(prefix: prefix) { hashed in
             if count < ApplyContext.treeKeysMax { context.noteDeleted(hashed.row) }
             if !hashed.row.session.isEmpty { locks.append(heldKey(hashed.row.session, hashed.row.key)) }
             count += 1
+            bytes += hashed.row.key.count + hashed.row.value.count
         }
         guard count > 0 else { return }
         for lock in locks { self.heldKeys.remove(lock) }
         if count > ApplyContext.treeKeysMax {
-            context.changes.append(.keys(below: prefix, count: count - ApplyContext.treeKeysMax))
+            let tree = DeletedTree(prefix: prefix, count: count - ApplyContext.treeKeysMax, bytes: bytes, rows: before)
+            context.changes.append(.keys(tree))
         }
         self.bury(prefix, context)
         self.tableIndexes.kv = context.index

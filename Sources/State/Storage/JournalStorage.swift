@@ -2,15 +2,15 @@ import CSQLite
 import Registry
 import Units
 
-/// The journal of changes: one SQLite file. Everything in it can be made again from the newest snapshot and the log, so it
-/// is never synced before something else happens, and a damaged file may be deleted.
+/// The journal of changes: one SQLite file. Its rows can be made again from the newest snapshot and the log, and other servers
+/// have its old values. So it is never synced before something else happens, and a damaged file may be deleted.
 ///
 /// Not thread-safe: use it from one thread.
 public final class JournalStorage {
     /// What a server needs to continue the journal. The keys belong to the caller.
     public typealias State = [String: UInt64]
 
-    private let file: SQLiteFile
+    let file: SQLiteFile
     private let putRow: SQLiteStatement
     private let putState: SQLiteStatement
 
@@ -93,16 +93,18 @@ public final class JournalStorage {
         "INSERT OR REPLACE INTO journal(\(columns)) VALUES(?1,?2,?3,?4,?5,?6,?7,?8,?9,?10,?11,?12,?13,?14,?15,?16,?17)"
     private static let stateInsertion = "INSERT OR REPLACE INTO journal_state(key,value) VALUES(?1,?2)"
 
-    private static func error(_ error: any Error) -> StorageError {
+    static func error(_ error: any Error) -> StorageError {
+        if let known = error as? StorageError { return known }
         guard let failure = error as? SQLiteFailure else { return .corrupt("the journal: \(error)") }
         if failure.isFull { return .diskFull }
         if failure.isBusy { return .locked(directory: "the journal's file", owner: "another process") }
         return failure.isIO ? .fatal("the journal: \(failure.text)") : .corrupt("the journal: \(failure.text)")
     }
 
-    /// Runs `body` in one transaction.
-    private func together(_ body: () throws -> Void) throws(StorageError) {
+    /// Runs `body` in one transaction, or as a part of the open one.
+    public func together(_ body: () throws -> Void) throws(StorageError) {
         do {
+            if self.file.isInTransaction { return try body() }
             try self.file.execute("BEGIN IMMEDIATE")
             try body()
             try self.file.execute("COMMIT")
@@ -180,6 +182,11 @@ public final class JournalStorage {
         let free: Int64 = try self.file.integer("PRAGMA freelist_count") ?? 0
         let all: Int64 = try self.file.integer("PRAGMA page_count") ?? 0
         guard free * 4096 > Self.spareBytes, free * 4 > all * 3 else { return }
+        try self.rewrite()
+    }
+
+    /// Afterwards, no free page and no write-ahead log has deleted bytes.
+    func rewrite() throws(SQLiteFailure) {
         try self.file.execute("VACUUM")
         _ = try self.file.text("PRAGMA wal_checkpoint(TRUNCATE)")
     }
@@ -236,6 +243,7 @@ public final class JournalStorage {
     public func rows(_ query: JournalQuery) throws(StorageError) -> [JournalRow] {
         var terms = ["id>?1", "\(Self.shownTime)>=?2"]
         if query.before != nil { terms.append("id<?3") }
+        if let index = query.index { terms.append("log_index=\(Int64(bitPattern: index.rawValue))") }
         if query.until != nil { terms.append("\(Self.shownTime)<?4") }
         if query.service != nil {
             terms.append("(service=?5 COLLATE NOCASE OR (kind='intention' AND name=?5 COLLATE NOCASE))")

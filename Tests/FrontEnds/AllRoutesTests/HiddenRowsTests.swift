@@ -60,6 +60,8 @@ enum HiddenRowsException: CaseIterable {
         "GET /v1/operator/doctor", "GET /v1/internal/doctor",
         // Their rows come from running proxies. test_mesh_arrival.py hides them.
         "GET /v1/connect/outdated-proxies", "GET /v1/internal/connect/held",
+        // It refuses a token that may not write each chosen record. test_undo.py hides some.
+        "GET /v1/operator/journal/undo",
         // It needs a node's certificate.
         "GET /v1/internal/connect/signed",
         // They write.
@@ -173,6 +175,7 @@ enum HiddenRowsException: CaseIterable {
             path.hasSuffix("*") ? arguments(String(path.dropLast())).map { path.dropLast() + $0 } : [path]
         }
         targets += ["operator/journal?limit=1", "health/overview?failing", "agent/connect/proxies?refused"]
+        targets += ["key:*", "key:*&limit=1", "config:*", "query:*"].map { "operator/journal/history?of=\($0)" }
         targets += ["catalog/nodes", "health/state/any", "health/service/\(names[0])", "catalog/connect/\(names[0])"]
             .map {
                 "\($0)?near=\(nodes.hidden[0])"

@@ -113,7 +113,10 @@ final class HiddenRowsWorld {
     }
 
     private func row(ofKey key: String) -> Row {
-        Row(isSeen: self.keys.seen.contains(key), shownBy: ["kv/\(key)", "kv/?recurse"]) {
+        Row(
+            isSeen: self.keys.seen.contains(key),
+            shownBy: ["kv/\(key)", "kv/?recurse", "operator/journal/history?of=key:*"]
+        ) {
             await self.put("kv/\(key)", String(repeating: "v", count: $0))
         }
     }

@@ -3,13 +3,11 @@
 
 import http.server
 import json
-import os
-import pty
 import threading
 
 import pytest
 from harness import PRODUCTION, SERAI, Cluster, eventually, run
-from harness.processes import environment
+from terminal import typed_command
 
 SETTING = PRODUCTION.sized(1, 1)
 
@@ -89,21 +87,7 @@ def test_it_needs_the_right_to_restore_and_a_whole_backup(cluster, backup):
 
 
 def at_a_terminal(node, typed, *words, script=()):
-    """Returns the exit status, and all that was shown."""
-    variables = environment(node.environment())
-    child, terminal = pty.fork()
-    if not child:
-        command = [*script, SERAI, "snapshot", "restore", *map(str, words)]
-        os.execve(command[0], command, variables)
-    os.write(terminal, typed)
-    shown = b""
-    try:
-        while piece := os.read(terminal, 4096):
-            shown += piece
-    except OSError:
-        pass  # The program has ended.
-    os.close(terminal)
-    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), shown.decode()
+    return typed_command(node, typed, "snapshot", "restore", *words, script=script)
 
 
 def test_a_person_is_asked_first(cluster, backup):

@@ -130,9 +130,7 @@ import Units
             (check.id, check.serviceID, check.status) = ("x", "missing", "critical")
             command.register.checks = [check]
         }
-        var query = JournalQuery()
-        query.withValues = true
-        let rows = try await self.rows([log.changes], query)
+        let rows = try await self.rows([log.changes])
         #expect(
             rows.map(Self.line) == [
                 "node|created|n1||n1||10.0.0.1|||n1|", "service|created|web|web|n1||1.4|||n1|",
@@ -142,7 +140,6 @@ import Units
                 "check|deleted|http|web|n1|critical|||||", "service|deleted|web|web|n1|1.5|||||",
                 "node|deleted|n1||n1|10.0.0.1|||||",
             ])
-        #expect(rows.map { $0.value.map { String(decoding: $0, as: UTF8.self) } }.compactMap { $0 } == ["1", "2"])
         #expect(rows.map(\.id) == Array(1...UInt64(rows.count)))
     }
 
@@ -256,7 +253,7 @@ import Units
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         let thread = journal.start(from: nil)
         journal.add(log.changes)
-        journal.flush()
+        journal.flush(through: .zero)
         let meta = try store.write(
             log.registry, index: log.registry.appliedIndex, term: Term(1), configuration: .empty,
             configurationIndex: LogIndex(1), chain: [UInt8](repeating: 0, count: 16), journal: journal.path)

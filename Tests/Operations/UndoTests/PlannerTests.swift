@@ -61,8 +61,7 @@ import Units
         ("role:*", false), ("intention:*", false), ("config:service-intentions/*", false),
     ])
     func onlyAMarkedNameIsAPrefix(text: String, chooses: Bool) throws {
-        let name = "service-intentions/web"
-        let record = UndoRecord(.config, id: name, name: name, modifyIndex: 1, shown: .null)
+        let record = try #require(DocumentName(Document(kind: "service-intentions", name: "web", body: [])))
         #expect(try RecordSelector(text).chooses(record) == chooses)
     }
 }

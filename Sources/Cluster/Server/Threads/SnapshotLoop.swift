@@ -89,7 +89,7 @@ final class SnapshotLoop: Sendable {
             return self.report(.snapshotWritten(meta))
         }
         do {
-            self.journal.flush()
+            self.journal.flush(through: request.index)
             let meta = try self.store.write(
                 request.registry, index: request.index, term: request.term, configuration: request.configuration,
                 configurationIndex: request.configurationIndex, chain: chain, journal: self.journal.path,
@@ -114,7 +114,7 @@ final class SnapshotLoop: Sendable {
         do {
             let registry = try self.store.finish(meta)
             self.watch.follow(meta)
-            self.journal.replaced(by: self.store.path(of: meta))
+            self.journal.replaced(by: self.store.path(of: meta), at: meta.index)
             self.replaceLog(meta) { [report] done in
                 report(.snapshotLoaded(meta: meta, registry: done ? registry : nil, from: from))
             }

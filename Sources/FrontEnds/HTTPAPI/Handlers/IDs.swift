@@ -79,3 +79,19 @@ extension IDs {
         return id
     }
 }
+
+extension APIRequest {
+    /// The modify index that `?if-index` demands of the record that is written. Consul's `?cas` has no effect on these routes.
+    public var demandedIndex: UInt64? {
+        get throws(APIError) {
+            guard let text = self.query.first("if-index") else { return nil }
+            guard let index = UInt64(text), index > 0 else { throw APIError(400, "?if-index needs a ModifyIndex") }
+            return index
+        }
+    }
+}
+
+extension APIError {
+    public static let otherIndex = APIError(
+        409, "the record has changed or is gone: its ModifyIndex is not that of ?if-index")
+}

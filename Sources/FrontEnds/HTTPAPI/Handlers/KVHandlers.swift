@@ -255,7 +255,9 @@ enum KVHandlers {
 
     private static func delete(_ request: APIRequest, _ result: LogResult) -> APIResponse {
         guard case .ok(let done)? = result.kind else { return .bool(request, false) }
-        return .bool(request, done)
+        let response = APIResponse.bool(request, done)
+        // An undo needs the index.
+        return request.query.has("recurse") ? response.with("X-Serai-Index", String(result.index)) : response
     }
 }
 

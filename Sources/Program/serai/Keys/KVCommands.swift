@@ -4,12 +4,13 @@ import ArgumentParser
 import Files
 import FoundationEssentials
 import Terminal
+import Undo
 import Units
 
 struct KVCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kv", abstract: "Reads and writes the KV store",
-        subcommands: [KVDelete.self, KVExport.self, KVGet.self, KVImport.self, KVPut.self])
+        subcommands: [KVDelete.self, KVExport.self, KVGet.self, KVHistory.self, KVImport.self, KVPut.self])
 }
 
 enum KVPath {
@@ -204,21 +205,45 @@ struct KVDelete: AsyncParsableCommand {
         if self.cas, let index = self.modifyIndex { query.append(("cas", "\(index)")) }
         // An empty variable in a script deletes everything.
         var count: Int?
-        if self.recurse, key.isEmpty || key == "/" { count = await self.countAllKeys() }
+        let isAll: Bool = key.isEmpty || key == "/"
+        let isWatched: Bool = Output.isTerminal && self.api.format != .json
+        if self.recurse, isAll || isWatched { count = await self.countKeys(below: key) }
         let answer = try await self.api.client().demand(
             .DELETE, KVPath.of(key), query: query, failing: "Error! Did not delete key \(key)")
         guard answer.text == "true" else {
             throw CommandFailure("Error! Did not delete key \(key): CAS failed")
         }
         self.api.showDone(self.recurse ? "Success! Deleted keys with prefix: \(key)" : "Success! Deleted key: \(key)")
-        if let count { Output.error("The prefix is empty, so all keys were deleted: \(count)") }
+        guard let count else { return }
+        if isAll { Output.error("The prefix is empty, so all keys were deleted: \(count)") }
+        guard isWatched else { return }
+        let gone: String =
+            count == 0 ? "No key had this prefix." : count == 1 ? "1 key is gone." : "\(count) keys are gone."
+        let index: String? = count == 0 ? nil : answer.headers["x-serai-index"]
+        Output.error(gone + (await self.wayBack(from: index) ?? ""))
+    }
+
+    /// Nil if the server does not tell.
+    private func wayBack(from index: String?) async -> String? {
+        guard let index, UInt64(index) != nil else { return nil }
+        let prefix: String = String((self.arguments.first ?? "").trimmingPrefix("/"))
+        let query: [(String, String?)] = [("of", "key:\(prefix)*"), ("modify-index", index), ("limit", "1")]
+        guard let reply = try? await self.api.client().send(.GET, HistoryOptions.path, query: query),
+            reply.status == 200,
+            let history = try? reply.decoded(RecordHistory.self)
+        else { return nil }
+        guard let change = history.Changes.first else {
+            return history.Missing.map { " Only a backup can bring them back: \(Output.harmless($0.Reason))." }
+        }
+        let place: String = self.api.datacenter.map { " -datacenter=\($0)" } ?? ""
+        return " To undo that: \(Invocation.programName) undo\(place) \(change.Index)"
     }
 
     /// Nil if the list fails. That does not prevent the deletion.
-    private func countAllKeys() async -> Int? {
-        guard let answer = try? await self.api.client().send(.GET, KVPath.of(""), query: [("keys", nil)]),
-            answer.status == 200
+    private func countKeys(below prefix: String) async -> Int? {
+        guard let answer = try? await self.api.client().send(.GET, KVPath.of(prefix), query: [("keys", nil)])
         else { return nil }
+        guard answer.status == 200 else { return answer.status == 404 ? 0 : nil }
         return (try? answer.decoded([String].self))?.count
     }
 }

@@ -34,9 +34,17 @@ struct JournalCommand: AsyncParsableCommand {
     var by = ""
     @Option(name: .customLong("limit"), help: .init("At most the newest so many changes.", valueName: "count"))
     var limit: UInt = 1000
-    @Flag(name: .customLong("values"), help: "Show the values that keys had before. They are kept for an hour.")
+    @Flag(name: .customLong("values"), help: "Show the values that keys had before, up to 8 KiB each.")
     var values = false
     @Flag(name: .customLong("follow"), help: "Continue with new changes until you interrupt it.") var follow = false
+
+    @Flag(
+        name: .customLong("indexes"), help: "Show the index of each write, for undo. This is the default at a terminal."
+    )
+    var showsIndexes: Bool = false
+
+    /// Programs may read the lines of earlier versions.
+    private var indexes: Bool { self.showsIndexes || Output.isTerminal }
 
     private static let path = "/v1/operator/journal"
 
@@ -84,15 +92,15 @@ struct JournalCommand: AsyncParsableCommand {
         let author = change.ByName.isEmpty ? change.By : change.ByName
         // A line end in a name would forge a line.
         Output.line(
-            Output.harmless("\(change.localTime)  \(change.sentence)" + (author.isEmpty ? "" : "  (by \(author))")))
+            Output.harmless(
+                "\(change.localTime)  \(self.indexes ? "\(change.Index)  " : "")\(change.sentence)"
+                    + (author.isEmpty ? "" : "  (by \(author))")))
     }
 }
 
 extension JournalChange {
     /// In this machine's time zone.
-    var localTime: String {
-        TimeText.of(self.Time.prefix(19) + "Z", format: "%Y-%m-%d %H:%M:%S", isLocal: true) ?? self.Time
-    }
+    var localTime: String { UndoText.localTime(self.Time) }
 
     var sentence: String {
         if self.Count > 1, self.name.isEmpty { return "\(self.Count) further changes of the kind \(self.Kind)" }

@@ -3,7 +3,6 @@ import APIClient
 import AWS
 import ArgumentParser
 import Files
-import Glibc
 import NIOCore
 import Registry
 import RestorePreview
@@ -48,9 +47,6 @@ struct SnapshotRestore: AsyncParsableCommand {
         var FormerState: String?
     }
 
-    /// A typed command leads its process group. The commands of a script don't, and must not wait for an answer.
-    private static var isTyped: Bool { Question.canBeAsked && getpgrp() == getpid() }
-
     func run() async throws {
         // Without -only, this would replace everything.
         if self.overwrites, self.selectors.isEmpty { throw CommandFailure("Error! -overwrite needs -only") }
@@ -67,7 +63,7 @@ struct SnapshotRestore: AsyncParsableCommand {
         if !self.selectors.isEmpty {
             let run = UndoRun(
                 plan: try await self.plan(backup, client), client: client, isJSON: self.api.format == .json)
-            return try await run.carryOut(isDry: self.isDryRun, asks: Self.isTyped && !self.isForced)
+            return try await run.carryOut(isDry: self.isDryRun, asks: Question.isTyped && !self.isForced)
         }
         let preview = try await self.preview(backup, client)
         if self.isDryRun {
@@ -75,7 +71,7 @@ struct SnapshotRestore: AsyncParsableCommand {
             return try self.show(
                 Document(Result: "Nothing was restored (-dry-run)", Restored: false, Preview: preview))
         }
-        let isTyped: Bool = Self.isTyped
+        let isTyped: Bool = Question.isTyped
         if let preview, !preview.changesNothing || preview.imported != nil || isTyped {
             Output.error(RestoreText.of(preview) + "\n")
         }

@@ -10,6 +10,8 @@ struct UndoRun {
     let plan: UndoPlan
     let client: APIClient
     let isJSON: Bool
+    /// It begins the last line.
+    var verb: String = "Brought back"
 
     /// It has no bodies, because those may contain secrets.
     private struct Report: Encodable {
@@ -19,6 +21,8 @@ struct UndoRun {
         var Conflicts: [UndoPlan.Change]
         var Skipped: [UndoPlan.Omission]
         var Warnings: [String]
+        var Missing: MissingValues?
+        var Since: String?
         var Failed: [UndoPlan.Omission] = []
     }
 
@@ -27,8 +31,10 @@ struct UndoRun {
         var report = Report(
             Unchanged: self.plan.Unchanged, Changes: self.plan.Writes.flatMap(\.Changes),
             Conflicts: self.plan.Conflicts,
-            Skipped: self.plan.Skipped, Warnings: self.plan.Warnings)
+            Skipped: self.plan.Skipped, Warnings: self.plan.Warnings, Missing: self.plan.Missing, Since: self.plan.Since
+        )
         for warning in self.plan.Warnings { Output.error("Warning: " + Output.harmless(warning)) }
+        if let missing = self.plan.Missing { Output.error("Warning: " + UndoText.advice(missing)) }
         let text: String = UndoText.of(self.plan, listsAll: isDry)
         if isDry {
             return Output.line(self.isJSON ? try JSONText.of(report) : text + "Nothing was written (-dry-run)")
@@ -41,17 +47,23 @@ struct UndoRun {
         Output.line(
             self.isJSON
                 ? try JSONText.of(report)
-                : "Brought back \(UndoText.count(report.Written)); \(report.Unchanged) needed no change")
+                : "\(self.verb) \(UndoText.count(report.Written)); \(report.Unchanged) needed no change")
         var lines: [String] = report.Failed.prefix(UndoText.listedMax).map { "Error! " + UndoText.line($0) }
         if !report.Failed.isEmpty {
-            lines.append("Not written: \(UndoText.count(report.Failed.count)). A second run goes on with those.")
+            lines.append("Not written: \(UndoText.count(report.Failed.count)). \(self.secondRun) goes on with those.")
         }
         if !report.Conflicts.isEmpty {
             lines.append(
                 "Left with other content: \(UndoText.count(report.Conflicts.count)). -overwrite replaces that.")
         }
         if !report.Skipped.isEmpty { lines.append("Skipped: \(UndoText.count(report.Skipped.count)).") }
+        if report.Missing != nil { lines.append("The undo may be incomplete, because old values are missing.") }
         if !lines.isEmpty { throw CommandFailure(lines.joined(separator: "\n"), code: 2) }
+    }
+
+    /// A duration would choose other writes later.
+    private var secondRun: String {
+        "A second run" + (self.plan.Since.map { " with -since \(Output.harmless($0))" } ?? "")
     }
 
     private func write(_ report: inout Report) async throws {
@@ -77,14 +89,14 @@ struct UndoRun {
                 } catch {
                     throw CommandFailure(
                         "Error! The writes ended after \(report.Written) of \(report.Changes.count) records: \(error)\n"
-                            + "A second run goes on with the rest.")
+                            + "\(self.secondRun) goes on with the rest.")
                 }
             }
-            // A config entry may need one that came after it.
+            // A record may need one that came after it, or its name.
             let isProgress: Bool = refused.count < open.count
             open = []
             for (write, reason) in refused {
-                if isProgress, write.Changes.first?.Kind == .config {
+                if isProgress, write.Changes.first?.Kind != .key {
                     open.append(write)
                 } else {
                     report.Failed += write.Changes.map {
@@ -107,7 +119,11 @@ struct UndoRun {
             try await Task.sleep(for: .seconds(1))
             reply = try await self.client.send(method, write.Path, body: body)
         }
-        if reply.status == 200, reply.body.starts(with: "false".utf8) { return "it has changed since the comparison" }
+        if reply.status == 200 && reply.body.starts(with: "false".utf8)
+            || reply.status == 409 && write.Path.contains("?if-index=")
+        {
+            return "it has changed since the comparison"
+        }
         // The other writes would fail too.
         if reply.refusal?.isTemporary == true { try reply.demandSuccess() }
         guard reply.status == 409, write.Path == "/v1/txn" else { return reply.refusal?.text }

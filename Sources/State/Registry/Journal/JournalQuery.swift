@@ -10,6 +10,8 @@ public struct JournalQuery: Sendable, Equatable {
     public var since: UInt64 = 0
     /// Selects rows before this time. Nil for no limit.
     public var until: UInt64?
+    /// Selects the rows of one entry of the log.
+    public var index: LogIndex?
     /// Empty for all kinds.
     public var kinds: Set<JournalRow.Kind> = []
     /// The names of the service and the node are compared without regard to case.

@@ -49,7 +49,7 @@ public struct JournalRow: Sendable, Equatable {
     public var text = ""
     /// How many changes this row stands for. If there are more than one, `name` is empty or their common prefix.
     public var count: UInt64 = 1
-    /// The sealed value of a key before the change. Nil if it is not kept.
+    /// The value of a key before the change; nil if it is not kept. Only rows of 0.5.0 and older store it, sealed.
     public var value: [UInt8]?
 
     public init(

@@ -2,12 +2,13 @@
 
 import os
 import pathlib
+import pty
 import select
 import shlex
 import signal
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Self
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "cluster/lib"))
@@ -22,6 +23,24 @@ SECONDS = 120
 def lines(text: str) -> list[str]:
     """Without empty lines, and without spaces at the ends of lines."""
     return [line.rstrip() for line in text.splitlines() if line.strip()]
+
+
+def typed_command(node: Node, typed: bytes, *words: object, script: Sequence[str] = ()) -> tuple[int, str]:
+    """Runs `serai` at a real terminal. Returns the exit status, and all that was shown."""
+    variables = environment(node.environment())
+    child, terminal = pty.fork()
+    if not child:
+        command = [*script, SERAI, *map(str, words)]
+        os.execve(command[0], command, variables)
+    os.write(terminal, typed)
+    shown = b""
+    try:
+        while piece := os.read(terminal, 4096):
+            shown += piece
+    except OSError:
+        pass  # The program has ended.
+    os.close(terminal)
+    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), shown.decode()
 
 
 class Terminal:

@@ -15,7 +15,7 @@ SEARCHED_LENGTH = 8
 #: Three sites take much CPU time, so by default they get only these operations.
 QUICK = [
     "disconnect", "export", "join", "leave", "peer_again", "promote", "restart_servers", "restore_and_accept",
-    "restore_in_place", "rotate_key", "withdraw",
+    "restore_in_place", "rotate_key", "undo_mistake", "withdraw",
 ]  # fmt: skip
 
 
