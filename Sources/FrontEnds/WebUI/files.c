@@ -128,6 +128,9 @@ static const unsigned char tokens_js[] = {
 static const unsigned char traffic_js[] = {
 #embed "files/traffic.js"
 };
+static const unsigned char undo_js[] = {
+#embed "files/undo.js"
+};
 static const unsigned char value_js[] = {
 #embed "files/value.js"
 };
@@ -173,6 +176,7 @@ static const struct web_ui_file files[] = {
     {"since.js", JS, since_js, sizeof since_js},
     {"tokens.js", JS, tokens_js, sizeof tokens_js},
     {"traffic.js", JS, traffic_js, sizeof traffic_js},
+    {"undo.js", JS, undo_js, sizeof undo_js},
     {"value.js", JS, value_js, sizeof value_js},
 };
 

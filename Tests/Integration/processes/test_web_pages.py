@@ -61,7 +61,7 @@ def test_who_edits_a_key_that_another_has_changed_sees_both_values(browser, clus
     second.shows("Saved, ")
     assert json.loads(stored(cluster, "config/payments/db")) == {"pool": 200, "idle": 5}
     first.until(f"{VALUE}.value.includes('\"pool\": 200')")
-    first.shows("What it was before")
+    first.shows('"pool": 60', ".before del")
 
 
 def test_what_was_typed_stays_while_one_looks_at_another_page(browser, cluster):

@@ -1,4 +1,28 @@
-// Compares two texts line by line.
+// Reads values as text, and compares two texts line by line.
+
+/** @param {string|null} [text] base64 */
+export function decode(text) {
+  const letters = atob(text ?? ''), bytes = new Uint8Array(letters.length)
+  for (let at = 0; at < bytes.length; at += 1) bytes[at] = letters.charCodeAt(at)
+  return bytes
+}
+
+/**
+ * @param {Uint8Array} bytes
+ * @returns {{text: string|null, ends: string}} `text` is null for what is not text; `ends` is what its lines end with
+ */
+export function readable(bytes) {
+  let text = null, ends = '\n'
+  try { text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes) } catch { /* not text */ }
+  if (text !== null && /[\0-\x08\x0e-\x1f]/.test(text)) text = null
+  // Browsers turn all ends of lines into \n.
+  if (text?.includes('\r')) {
+    const lines = text.replaceAll('\r\n', '\n')
+    ends = '\r\n'
+    text = /\r/.test(lines) || lines.split('\n').length !== text.split('\r\n').length ? null : lines
+  }
+  return { text, ends }
+}
 
 /**
  * What differs between two lists of lines: `left` and `right` are [from, to) in each. Both are empty for equal texts.

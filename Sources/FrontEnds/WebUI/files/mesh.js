@@ -1,12 +1,13 @@
 // Mesh: who may call whom. One request is tried first, since that is why people come.
 
-import { follow, get } from './api.js'
+import { follow, followJournal, get } from './api.js'
 import { count, h, many, patch, sign } from './dom.js'
 import { why } from './explain.js'
 import { stateOf, words } from './health.js'
 import { affected, answerOf, changed, conditions, entryOf, few, isSource, peerOf, replace, starOf, withPeers } from './intentions.js'
 import { matrix } from './matrix.js'
 import { toService } from './places.js'
+import { past } from './undo.js'
 
 /** Rows of the table, and services of the matrix. Who looks for others can search. */
 const mostRows = 200, mostServices = 40
@@ -28,6 +29,8 @@ export function open(main, signal, { pair: [from, to] = [] }) {
   let isRead = false, isFiltered = false, refusal, fallback = '', overview, isPartial = false
   /** What is asked, its answer, and a change of it that is being made. */
   let question = '', answer, problem, sidecars, change, done, asking = new AbortController(), later, remembered
+  /** The last list of intentions, and the destination whose history is shown: "" for all config entries. */
+  let seen, focused = ''
 
   const ask = () => { clearTimeout(later); later = setTimeout(inquire, 150) }
   const field = (name, attributes = {}) => {
@@ -48,6 +51,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
   const table = h('div', {}), sources = h('datalist', { id: 'sources' }), destinations = h('datalist', { id: 'destinations' })
   const cells = matrix((from, to) => choose(from, to))
   const note = h('p', { class: 'under' })
+  const earlier = h('div', {}), versions = past(signal, drawHistory)
   const label = (text, control, kind) => h('label', { class: kind }, text, control)
   const pairs = h('section', { 'aria-labelledby': 'pairs', class: 'pairs' }, h('header', {}, h('h2', { id: 'pairs' }, 'Rows call columns')),
     h('div', { class: 'scroll' }, cells.table), cells.legend, note)
@@ -59,11 +63,14 @@ export function open(main, signal, { pair: [from, to] = [] }) {
         h('form', { class: 'ask', onsubmit: event => { event.preventDefault(); inquire() } },
           label('From', source), label('To', destination), label('Method', method), label('Path, if it speaks HTTP', path),
           headersLabel, sources, destinations), heard, result),
-      h('section', { 'aria-labelledby': 'all' }, h('header', {}, h('h2', { id: 'all' }, 'Intentions'), query), table)),
+      h('section', { 'aria-labelledby': 'all' }, h('header', {}, h('h2', { id: 'all' }, 'Intentions'), query), table), earlier),
     pairs))
 
+  followJournal('kind=config', 1, () => renewHistory(true), signal)
   follow('connect/intentions', (value, filtered) => {
     rules = withPeers(value)
+    if (value !== seen) renewHistory(true)
+    seen = value
     isRead = true
     isFiltered = filtered
     refusal = undefined
@@ -91,6 +98,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
     clearTimeout(remembered)
     remembered = setTimeout(() => {
       if (signal.aborted) return
+      renewHistory()
       const values = { source: source.value, destination: destination.value, method: method.value === 'GET' ? '' : method.value, path: path.value, header: headers.value, filter: query.value }
       const text = new URLSearchParams(Object.entries(values).filter(([, value]) => value)).toString()
       history.replaceState(history.state, '', location.pathname + (text && `?${text}`))
@@ -310,6 +318,16 @@ export function open(main, signal, { pair: [from, to] = [] }) {
     shown.length > mostRows && h('p', { class: 'under' }, `${count(shown.length - mostRows)} more: search for a service.`),
     isFiltered && h('p', { class: 'under' }, 'Your token does not see all intentions.'))
   }
+
+  function renewHistory(hasNews = false) {
+    const [, to] = pair()
+    if (to === focused && !hasNews) return
+    focused = to
+    versions.renew(`of=${encodeURIComponent(to ? `intention:${to}` : 'config:*')}`)
+    drawHistory()
+  }
+
+  function drawHistory() { patch(earlier, versions.view(focused ? `History of the intentions to ${focused}` : 'History of intentions and config entries')) }
 
   const option = name => h('option', { value: name })
 

@@ -12,6 +12,7 @@ import { datacenter, to, toInstance, toNode, toService } from './places.js'
 import { routing } from './routing.js'
 import { age, clock, since } from './since.js'
 import { traffic } from './traffic.js'
+import { entriesOf, past } from './undo.js'
 
 const most = 50
 const worst = ['critical', 'warning', 'maintenance', 'passing']
@@ -48,7 +49,14 @@ export function open(main, signal, { name, section, instance: chosen }) {
     draw()
   }, signal, () => {}, 10)
 
-  followJournal(`service=${path}`, 50, value => { journal = value; draw() }, signal)
+  const versions = past(signal, draw), settings = () => versions.view('History of its entries')
+  const lastSetting = rows => rows?.find(row => row.Kind === 'config' || row.Kind === 'intention')?.ID
+  versions.renew(entriesOf(name))
+  followJournal(`service=${path}`, 50, value => {
+    if (journal && lastSetting(value) !== lastSetting(journal)) versions.renew()
+    journal = value
+    draw()
+  }, signal)
 
   function followRules() {
     follow(`connect/intentions/match?by=destination&name=${path}`, value => {
@@ -91,7 +99,7 @@ export function open(main, signal, { name, section, instance: chosen }) {
     page.title = name
     patch(main, h('div', { class: 'service' },
       title(isPartial ? 'It has no instance that your token may see.' : ways.isGateway ? 'No instance of this gateway is registered.' : 'It has no instance of its own.'), routes(),
-      h('div', { class: 'col' }, changes(journal, name)), h('div', { class: 'col' }, around(overview))))
+      h('div', { class: 'col' }, changes(journal, name), settings()), h('div', { class: 'col' }, around(overview))))
   }
 
   function drawInstances() {
@@ -107,7 +115,7 @@ export function open(main, signal, { name, section, instance: chosen }) {
     const when = state === 'passing' || !from ? '' : from.isExact ? ` since ${clock(from.at)}, ${age(from.at)}` : ` since before ${clock(from.at).slice(0, 5)}`
     patch(main, h('div', { class: 'service' },
       title([h('span', { class: state }, state === 'passing' ? `${line.Instances === 1 ? 'Its only instance passes' : `All ${count(line.Instances)} instances pass`}` : words(line, 'instance')), when, '.']), routes(),
-      h('div', { class: 'col' }, chosen && detail(name, instances.find(one => one.node === chosen.node && one.id === chosen.id), chosen), instancesSection(instances)),
+      h('div', { class: 'col' }, chosen && detail(name, instances.find(one => one.node === chosen.node && one.id === chosen.id), chosen), instancesSection(instances), settings()),
       h('div', { class: 'col' }, around(overview) || callsSection(), callersSection(), lives(certificates)),
       h('div', { class: 'col' }, changes(journal, name), aboutSection())))
   }
@@ -127,7 +135,7 @@ export function open(main, signal, { name, section, instance: chosen }) {
     const part = name.toLowerCase().split(/[^a-z0-9]/).filter(word => word.length > 2)
     const alike = (overview?.Services ?? []).filter(line => part.some(word => line.Name.toLowerCase().includes(word))).slice(0, 10)
     return [title('No service has this name. If it existed, its last instance was deregistered, or your token may not see it.'),
-      alike.length > 0 && h('section', {}, h('h2', {}, 'Similar names'), h('ul', {}, alike.map(line => h('li', {}, h('a', { href: toService(line.Name) }, line.Name))))), changes(journal, name)]
+      alike.length > 0 && h('section', {}, h('h2', {}, 'Similar names'), h('ul', {}, alike.map(line => h('li', {}, h('a', { href: toService(line.Name) }, line.Name))))), changes(journal, name), settings()]
   }
 
   function instancesSection(all) {

@@ -6,9 +6,10 @@ import { ask } from './dialog.js'
 import { count, h, many } from './dom.js'
 import { who } from './history.js'
 import { size } from './keytree.js'
-import { differences } from './lines.js'
+import { decode, differences, readable } from './lines.js'
 import { own, toNode, toService } from './places.js'
 import { age, clock } from './since.js'
+import { past } from './undo.js'
 
 /**
  * @typedef {{bytes: Uint8Array, text: string|null, ends: string, index: number, made: number, flags: number, session: string}} Entry
@@ -49,7 +50,6 @@ const encode = bytes => {
   for (let at = 0; at < bytes.length; at += 8192) text += String.fromCharCode(...bytes.subarray(at, at + 8192))
   return btoa(text)
 }
-const decode = text => Uint8Array.from(atob(text ?? ''), letter => letter.charCodeAt(0))
 
 /** Writes deleted keys again. Returns the number of those that somebody has written meanwhile. */
 export async function restore(rows) {
@@ -64,16 +64,7 @@ export async function restore(rows) {
 /** @returns {Entry} */
 function read(row) {
   const bytes = decode(row.Value)
-  let text = null, ends = '\n'
-  try { text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes) } catch { /* not text */ }
-  if (text !== null && /[\0-\x08\x0e-\x1f]/.test(text)) text = null
-  // Browsers turn all ends of lines into \n.
-  if (text?.includes('\r')) {
-    const lines = text.replaceAll('\r\n', '\n')
-    ends = '\r\n'
-    text = /\r/.test(lines) || lines.split('\n').length !== text.split('\r\n').length ? null : lines
-  }
-  return { bytes, text, ends, index: row.ModifyIndex, made: row.CreateIndex, flags: row.Flags, session: row.Session ?? '' }
+  return { bytes, ...readable(bytes), index: row.ModifyIndex, made: row.CreateIndex, flags: row.Flags, session: row.Session ?? '' }
 }
 
 /** Above this number of lines, both versions are shown without marks. */
@@ -89,6 +80,7 @@ export function editor(key, signal, redraw, changed) {
   let aside = null
   /** What the journal says about this key, the latest first. @type {any[]} */
   let history = []
+  const versions = past(signal, redraw, () => latest().then(now => now ? now.text : ''))
   const area = () => /** @type {HTMLTextAreaElement|null} */ (document.getElementById('value'))
   const isConflict = () => {
     const draft = drafts.get(key)
@@ -123,18 +115,20 @@ export function editor(key, signal, redraw, changed) {
     const draft = drafts.get(key)
     const isFirst = entry === undefined
     entry = next
+    if (next && !isFirst) restored.delete(key)
     if (!draft && field) field.value = next?.text ?? ''
     if (draft && next?.text === draft.text) drafts.delete(key)
     if (isConflict()) noticedAt = Date.now()
     if (!isFirst) changed()
     redraw()
     remember()
+    versions.renew(`key=${encodeURIComponent(key)}`)
     if (next?.session) get(`session/info/${next.session}`, signal).then(({ value }) => { holder = value[0]; redraw() }, () => {})
   }
 
   async function remember() {
     try {
-      const { value } = await get(`operator/journal?kind=key&limit=50&values&key=${encodeURIComponent(key)}`, signal)
+      const { value } = await get(`operator/journal?kind=key&limit=50&key=${encodeURIComponent(key)}`, signal)
       history = value.filter(row => row.Name === key)
     } catch { history = [] }
     redraw()
@@ -305,13 +299,13 @@ export function editor(key, signal, redraw, changed) {
     return h('pre', { class: 'lines' }, rows)
   }
 
-  /** Deleted keys come back with the value that this page or the journal still has. */
+  /** Deleted keys come back with the value that the servers or this page still have. */
   function missing() {
-    const last = history[0]
-    const known = restored.get(key) ?? (last?.Action === 'deleted' && 'Value' in last ? [{ Key: key, Value: last.Value, Flags: 0 }] : null)
+    const last = history[0], kept = restored.get(key)
+    const back = versions.bringBack ?? (kept && (() => bringBack(kept)))
     return h('div', { class: 'note', key: 'missing' }, h('p', {},
       last?.Action === 'deleted' ? `${by(last)} deleted this key at ${clock(new Date(last.Time))}, ${age(new Date(last.Time))}. ` : 'No key has this name. Write a value to create it. ',
-      known && h('button', { type: 'button', writes: true, onclick: () => bringBack(known) }, 'Bring it back')))
+      back && h('button', { type: 'button', writes: true, onclick: back }, 'Bring it back')))
   }
 
   function bytes(entry) {
@@ -339,18 +333,7 @@ export function editor(key, signal, redraw, changed) {
       service && fact('Service', h('a', { href: toService(service) }, service)))
   }
 
-  /** The values that this key had. */
-  function before() {
-    const rows = history.filter(row => 'Value' in row && row.Action === 'changed').slice(0, 10)
-    if (!rows.length) return null
-    return h('section', { class: 'before', 'aria-labelledby': 'before', key: 'before' }, h('header', {}, h('h2', { id: 'before' }, 'What it was before')),
-      h('table', {}, h('tbody', {}, rows.map(row => {
-        const old = read({ ...row, Flags: 0, ModifyIndex: 0, CreateIndex: 0 })
-        return h('tr', { key: String(row.ID) }, h('td', { class: 'when' }, `until ${clock(new Date(row.Time))}`, h('small', {}, who(row))),
-          h('td', {}, old.text === null ? size(old.bytes.length) : h('code', { title: old.text.slice(0, 2000) }, old.text.slice(0, 200) || 'empty')),
-          h('td', { class: 'num' }, entry?.text !== null && old.text !== null && mayWrite && h('button', { type: 'button', onclick: () => put(old.text) }, 'Edit this')))
-      }))))
-  }
+  const before = () => versions.view('History', entry?.text !== null && mayWrite && put)
 
   return { view }
 }
