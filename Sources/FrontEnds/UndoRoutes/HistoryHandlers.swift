@@ -3,12 +3,14 @@ import ClusterAPI
 import HTTPAPI
 import JSON
 import OperatorRoutes
+import Protocol
 import Registry
 import Undo
 import Units
 
 /// `/v1/operator/journal/history`: the earlier versions of records.
 enum HistoryHandlers {
+    private static let path: String = "/v1/operator/journal/history"
     private static let limitMax: UInt64 = 1000
     /// Of the versions in one response.
     private static let bytesMax: Int = 4 << 20
@@ -17,20 +19,12 @@ enum HistoryHandlers {
         try Planning.refuseOthers(than: ["of", "key", "modify-index", "before", "limit", OldValues.parameter], request)
         var query = VersionQuery()
         query.selectors = try Planning.selectors("of", request, areNeeded: true)
-        for selector in query.selectors where selector.kind == .key {
-            if !selector.isPrefix { try request.require(AccessQuestion(.read, .key, .named(selector.name))) }
-            guard selector.isPrefix, api.settings.listsKeysByRight else { continue }
-            try request.require(AccessQuestion(.list, .key, .named(selector.name)))
-        }
-        if query.selectors.contains(where: { [.policy, .role, .bindingRule].contains($0.kind) }) {
-            try request.require(.read(.acl))
-        }
+        try Planning.authorize(&query, .read, api, request)
         let limit: UInt64 = try Planning.number("limit", request) ?? 100
         guard limit <= Self.limitMax else {
             throw APIError(400, "Invalid limit: it must be from 1 to \(Self.limitMax)")
         }
         (query.limit, query.bytesMax) = (Int(limit), Self.bytesMax)
-        query.admits = { [caller = request.caller] in caller.permits(.read, $0) }
         let present: Registry = try await api.view(.default).registry
         let before: UInt64 = try Planning.number("before", request) ?? .max
         query.indexes = .zero...min(present.appliedIndex, LogIndex(before - 1))
@@ -38,7 +32,7 @@ enum HistoryHandlers {
             query.indexes = index...index
         }
         let secrets: TokenSecrets = try api.server.tokenSecrets
-        switch try await OldValues.read(query, at: "/v1/operator/journal/history", api, request) {
+        switch try await OldValues.read(query, at: Self.path, api, request) {
         case .answered(let response): return response
         case .here(let list):
             request.note(.read, list.changes)
@@ -94,7 +88,7 @@ enum HistoryHandlers {
         RecordHistory.Version(Size: version.size, Flags: version.flags, Value: version.value.map { Base64.encode($0) })
     }
 
-    /// Each server erases the old values when it applies the order.
+    /// Each server erases the old values when it applies the order. The response is `false` if no record has matched.
     static func erase(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         try Planning.refuseOthers(than: ["of", "key"], request)
         let selectors: [RecordSelector] = try Planning.selectors("of", request, areNeeded: true)
@@ -103,6 +97,12 @@ enum HistoryHandlers {
             let scope: AccessQuestion.Scope = selector.isPrefix ? .beneath(selector.name) : .named(selector.name)
             try request.require(selector.kind == .key ? AccessQuestion(.write, .key, scope) : .write(.acl))
         }
+        var query = VersionQuery()
+        (query.selectors, query.limit) = (selectors, 1)
+        _ = try await api.view(.default)
+        let found: VersionList = try await JournalReading.versions(query, api, request)
+        // Other servers may have more.
+        let hasMatched: Bool = !found.changes.isEmpty || [.unseen, .off].contains(found.loss?.cause)
         let order: Document = Erasure(selectors).document(id: randomUUID(api.surroundings))
         _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
             try await documents.put(order, newestKept: 1)
@@ -110,6 +110,23 @@ enum HistoryHandlers {
         _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
             try await documents.delete(order.kind, order.name)
         }
-        return .bool(request, true)
+        // Each server reads after the order. Older versions don't know the route.
+        let question: PeerHTTPRequest = api.question(
+            "\(Self.path)?\(OldValues.query(of: request))\(OldValues.parameter)=loss", for: request)
+        let others: [OtherServer] = await (try api.server).askOthers(question, timeout: .seconds(5))
+        let silent: [String] = others.filter { $0.answer == nil }.map(\.name)
+        var warnings: [String] = []
+        if !silent.isEmpty {
+            warnings.append(
+                "no confirmation from \(silent.joined(separator: ", ")). A server that is away erases the values when it returns. "
+                    + "One of an older version keeps them for an hour")
+        }
+        if !api.cluster.otherDatacenters.isEmpty,
+            selectors.contains(where: { [.config, .policy, .role].contains($0.kind) })
+        {
+            warnings.append("linked datacenters have old values of their own: erase those with -datacenter")
+        }
+        let response: APIResponse = .bool(request, hasMatched)
+        return warnings.isEmpty ? response : response.warning(warnings.joined(separator: "; "))
     }
 }

@@ -38,8 +38,7 @@ enum OldValues {
     private static func relay(
         lacking own: LogIndex, _ path: String, _ server: any ServerAPI, _ api: HTTPAPI, _ request: APIRequest
     ) async -> APIResponse? {
-        let query: String = request.query.parameters.filter { !["dc", "datacenter", "token"].contains($0.name) }
-            .map { "\($0.name)=\(PercentEncoding.of($0.value))&" }.joined()
+        let query: String = self.query(of: request)
         var question: PeerHTTPRequest = api.question("\(path)?\(query)\(Self.parameter)=loss", for: request)
         let addresses: [String] = await server.peerAddresses()
         let best: (lacks: UInt64, address: String) = await withTaskGroup(of: (UInt64, String).self) {
@@ -62,6 +61,12 @@ enum OldValues {
         else { return nil }
         let response: APIResponse = api.decode(answer, from: other)
         return [200, 400, 403].contains(response.status) ? response : nil
+    }
+
+    /// The parameters for another server of this datacenter. Each ends with `&`.
+    static func query(of request: APIRequest) -> String {
+        request.query.parameters.filter { !["dc", "datacenter", "token"].contains($0.name) }
+            .map { "\($0.name)=\(PercentEncoding.of($0.value))&" }.joined()
     }
 
     static func missing(_ loss: VersionLoss) -> MissingValues {

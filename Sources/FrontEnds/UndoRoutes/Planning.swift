@@ -28,6 +28,29 @@ enum Planning {
         return selectors
     }
 
+    /// Refuses the selectors that need no look at the records. A query must leave out what the caller may not read: a refusal
+    /// would let it spell out hidden names.
+    static func authorize(
+        _ query: inout VersionQuery, _ action: AccessAction, _ api: HTTPAPI, _ request: APIRequest
+    ) throws(APIError) {
+        let caller: Caller = request.caller
+        for selector in query.selectors where selector.kind != .config && selector.kind != .query {
+            guard selector.kind == .key else {
+                try request.require(action == .write ? .write(.acl) : .read(.acl))
+                continue
+            }
+            if !selector.isPrefix || !caller.permits(AccessQuestion(.read, .key, .any)) {
+                try request.require(AccessQuestion(action, .key, .named(selector.name)))
+            } else if api.settings.listsKeysByRight {
+                try request.require(AccessQuestion(.list, .key, .named(selector.name)))
+            }
+            if !caller.permits(AccessQuestion(.read, .key, .named(selector.name))) { query.ignoresLostNames = true }
+        }
+        if caller.isUnlimited { return }
+        if !query.selectors.isEmpty { query.admits = { caller.permits(.read, $0) } }
+        if action == .write { query.refuses = { !caller.permits(.write, $0) } }
+    }
+
     /// An unknown parameter may be a misspelled condition, which would make the choice wider.
     static func refuseOthers(than known: [String], _ request: APIRequest) throws(APIError) {
         let general: [String] = ["dc", "datacenter", "ns", "partition", "token", "pretty", "stale", "consistent"]

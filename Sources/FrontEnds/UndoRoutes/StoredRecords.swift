@@ -48,7 +48,12 @@ struct StoredRecords {
             case .query: [PreparedQuery.kind]
             case .key: []
             }
-        return kinds.flatMap { state.documents($0).value }
+        return kinds.flatMap { state.documents($0).value }.filter { Self.counts($0, in: state) }
+    }
+
+    /// The rules of a deleted auth method stay in the state for some seconds.
+    private static func counts(_ document: Document, in state: Registry) -> Bool {
+        document.kind != BindingRule.kind || state.bindingRule(document.name).value != nil
     }
 
     /// It reads all tokens.
@@ -62,7 +67,9 @@ struct StoredRecords {
 
     /// The present version of the same record; nil if there is none.
     func now(_ document: Document) -> Document? {
-        self.present.document(document.kind, namedExactly: document.name).value
+        self.present.document(document.kind, namedExactly: document.name).value.flatMap {
+            Self.counts($0, in: self.present) ? $0 : nil
+        }
     }
 
     /// A version that this release can't read has an obstacle.
@@ -85,7 +92,7 @@ struct StoredRecords {
             record.namesake = self.present.document(document.kind, document.alias).value?.name
         }
         if let primary = self.present.primaryDatacenter, Registry.sharedKinds.contains(document.kind) {
-            record.obstacle = "the primary datacenter writes it: run the command with -datacenter=\(primary)"
+            record.obstacle = "the primary datacenter writes it: use -datacenter=\(primary), and an index from there"
         }
         return record
     }

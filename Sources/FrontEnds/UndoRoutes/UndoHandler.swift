@@ -5,6 +5,7 @@ import HTTPAPI
 import JSON
 import OperatorRoutes
 import Registry
+import Synchronization
 import Undo
 import Units
 
@@ -15,6 +16,9 @@ struct UndoHandler: Sendable {
     private static let parameters: [String] = [
         "at", "by", "since", "until", "only", "key", "overwrite", "values", OldValues.parameter,
     ]
+    /// A plan takes about ten times the bytes of its old values.
+    private static let largePlans = Atomic(0)
+    private static let largePlansMax: Int = 2
     /// Of the journal's kinds, these never come back.
     private static let uncovered: Set<JournalRow.Kind> = [
         .node, .service, .check, .token, .authority, .restore, .admission,
@@ -32,6 +36,12 @@ struct UndoHandler: Sendable {
         }
         if let change = list.refused { throw Self.refusal(of: change, api, request) }
         request.note(.write, list.changes)
+        let isLarge: Bool = list.changes.count > 10_000 || list.changes.reduce(0) { $0 + $1.size } > 4 << 20
+        defer { if isLarge { Self.largePlans.subtract(1, ordering: .relaxed) } }
+        if isLarge, Self.largePlans.add(1, ordering: .relaxed).newValue > Self.largePlansMax {
+            throw APIError(
+                429, "the server makes \(Self.largePlansMax) large plans at a time: try again in some seconds")
+        }
         let rows: [JournalRow] = try await self.rows(query, api, request)
         let left: [String] = Set(rows.map(\.kind)).intersection(Self.uncovered).map(\.rawValue).sorted()
         // The loss of another writer may span this index.
@@ -39,7 +49,7 @@ struct UndoHandler: Sendable {
             request.query.has("at") && !rows.isEmpty && rows.allSatisfy { Self.uncovered.contains($0.kind) }
         if list.changes.isEmpty, list.loss == nil || isUncovered { throw Self.nothing(but: left, request) }
         var notes = UndoPlan()
-        notes.Warnings = self.warnings(list, left, present, request)
+        notes.Warnings = self.warnings(list, left, present, request) + Self.hiddenWarning(query, request.caller)
         notes.Since = request.query.has("since") ? RFC3339.format(query.times.lowerBound) : nil
         notes.Missing = list.loss.map(OldValues.missing)
         if request.caller.permits(.read(.operator)) {
@@ -64,8 +74,7 @@ struct UndoHandler: Sendable {
     {
         var query = VersionQuery()
         query.selectors = try Planning.selectors("only", request, areNeeded: false)
-        query.needsAll = true
-        if !request.caller.isUnlimited { query.admits = { [caller = request.caller] in caller.permits(.write, $0) } }
+        try Planning.authorize(&query, .write, api, request)
         if let number = try Planning.number("at", request) {
             guard !["by", "since", "until"].contains(where: request.query.has) else {
                 throw APIError(400, "choose the writes either by an index, or by a time")
@@ -184,7 +193,7 @@ struct UndoHandler: Sendable {
         let advice: String =
             request.query.has("by") && !request.caller.permits(.read(.acl))
             ? "Without acl:read, name another token by its accessor ID" : "serai journal shows the changes"
-        return APIError(400, "the chosen writes have changed no record that can be undone\(found). \(advice)")
+        return APIError(400, "the chosen writes have changed no record that this token can undo\(found). \(advice)")
     }
 
     private func warnings(_ list: VersionList, _ left: [String], _ present: Registry, _ request: APIRequest) -> [String]
@@ -200,6 +209,19 @@ struct UndoHandler: Sendable {
                 "config entries, policies and roles are in the journal of the primary datacenter \(primary)")
         }
         return warnings
+    }
+
+    /// It depends on the permissions alone, not on the hidden records.
+    private static func hiddenWarning(_ query: VersionQuery, _ caller: Caller) -> [String] {
+        let others: [AccessQuestion] =
+            [.service, .intention, .query].map { AccessQuestion(.read, $0, .all) } + [.read(.mesh), .write(.acl)]
+        let mayMiss: Bool = query.selectors.contains { selector in
+            guard selector.isPrefix, [.key, .config, .query].contains(selector.kind) else { return false }
+            let needs: [AccessQuestion] =
+                selector.kind == .key ? [AccessQuestion(.read, .key, .beneath(selector.name))] : others
+            return !needs.allSatisfy { caller.permits($0) }
+        }
+        return mayMiss ? ["records that the token may not read are not chosen"] : []
     }
 
     /// - Parameter time: nil if only the index of the write is known.

@@ -83,38 +83,46 @@ public final class Journal: @unchecked Sendable {
         return WorkerThread(name: "serai-journal") {
             self.missed = index
             self.open(snapshot)
-            while let items = self.inbox.take(timeout: .seconds(60)) {
-                var changes: [LoggedChanges] = []
-                for item in items {
-                    if case .changes(let more, let bytes) = item {
-                        changes += more
-                        self.queuedEntries.subtract(more.count, ordering: .relaxed)
-                        self.queuedBytes.subtract(bytes, ordering: .relaxed)
-                        continue
-                    }
+            self.run()
+        }
+    }
+
+    /// Changes are written between any two questions, so slow questions can't fill the queue.
+    private func run() {
+        var questions: ArraySlice<@Sendable (Journal) -> Void> = []
+        while let items = self.inbox.take(timeout: questions.isEmpty ? .seconds(60) : .zero) {
+            var changes: [LoggedChanges] = []
+            for item in items {
+                switch item {
+                case .changes(let more, let bytes):
+                    changes += more
+                    self.queuedEntries.subtract(more.count, ordering: .relaxed)
+                    self.queuedBytes.subtract(bytes, ordering: .relaxed)
+                case .snapshot(let path, let index):
                     self.write(&changes)
-                    switch item {
-                    case .changes: break
-                    case .snapshot(let path, let index):
-                        self.missed = max(self.missed, index)
-                        self.adopt(path)
-                        self.write(&changes)
-                    case .flush(let index, let done):
-                        self.write(&changes, mark: index)
-                        done.post(true)
-                    case .question(let answer): answer(self)
-                    case .stop:
-                        self.inbox.close()
-                        (self.keeper, self.storage) = (nil, nil)
-                        return
-                    }
+                    self.missed = max(self.missed, index)
+                    self.adopt(path)
+                case .flush(let index, let done):
+                    self.write(&changes, mark: index)
+                    done.post(true)
+                case .question(let answer): questions.append(answer)
+                case .stop:
+                    self.inbox.close()
+                    self.write(&changes)
+                    for answer in questions { answer(self) }
+                    (self.keeper, self.storage) = (nil, nil)
+                    return
                 }
-                if changes.isEmpty {
-                    self.trimWithoutChanges()
-                    continue
-                }
-                self.write(&changes)
+            }
+            let hasChanges: Bool = !changes.isEmpty
+            self.write(&changes)
+            if let answer = questions.popFirst() {
+                answer(self)
+                if questions.isEmpty { questions = [] }
+            } else if hasChanges {
                 usleep(Self.pause)
+            } else {
+                self.trimWithoutChanges()
             }
         }
     }
@@ -209,7 +217,7 @@ public final class Journal: @unchecked Sendable {
             return self.note(error)
         }
         do throws(StorageError) {
-            try keeper.scrubIfNeeded()
+            try keeper.removeTraces()
             try self.trim(storage, at: self.digest.newest)
             self.lastProblem = ""
         } catch {
@@ -222,7 +230,10 @@ public final class Journal: @unchecked Sendable {
         guard let storage else { return }
         let silence: Nanoseconds = SystemClock.now().since(self.changedAt)
         guard silence >= .seconds(30) else { return }
-        do throws(StorageError) { try self.trim(storage, at: self.digest.newest + silence.rawValue) } catch {
+        do throws(StorageError) {
+            try self.keeper?.removeTraces()
+            try self.trim(storage, at: self.digest.newest + silence.rawValue)
+        } catch {
             self.note(error)
         }
     }

@@ -22,7 +22,9 @@ extension VersionKeeper {
             list.loss = VersionLoss(index: query.indexes.upperBound, time: SystemClock.wallTime(), cause: cause)
             return list
         }
-        var lost: [VersionSpan] = self.losses.values.filter { $0.mayMatch(query) }
+        var wider: VersionQuery = query
+        if query.ignoresLostNames { wider.selectors.append(RecordSelector(.key, ByteKey([]), isPrefix: true)) }
+        var lost: [VersionSpan] = self.losses.values.filter { $0.mayMatch(wider) }
         // One log entry is in one page.
         let isOneEntry: Bool = query.indexes.lowerBound == query.indexes.upperBound
         var hasEntry: Bool = false
@@ -51,7 +53,8 @@ extension VersionKeeper {
     private func collect(
         _ page: VersionStorage.Page, _ query: VersionQuery, into list: inout VersionList, hasEntry: inout Bool
     ) throws(StorageError) -> Bool {
-        var (found, refused, isInRange): ([RecordChange], RecordChange?, Bool) = ([], nil, false)
+        var (found, isInRange): (VersionList, Bool) = (VersionList(), false)
+        let isLimited: Bool = query.limit < .max || query.bytesMax < .max
         let isRead: Bool = try self.read(
             page,
             where: { index, time, key in
@@ -63,12 +66,16 @@ extension VersionKeeper {
             }
         ) { change in
             if !query.selectors.isEmpty, !query.selectors.contains(where: { $0.chooses(change) }) { return true }
-            if query.admits(change) { found.append(change) } else if query.needsAll { refused = change }
-            return refused == nil
+            guard query.admits(change) else { return true }
+            if query.refuses(change) { found.refused = change } else { found.changes.append(change) }
+            // A deleted tree is one page.
+            if isLimited, found.changes.count - query.limit > 1024 { found.cut(to: query) }
+            return found.refused == nil
         }
-        (list.refused, hasEntry) = (refused, hasEntry || isInRange)
-        list.changes += found
-        if !found.isEmpty, query.limit < .max || query.bytesMax < .max { list.cut(to: query) }
+        (list.refused, hasEntry) = (found.refused, hasEntry || isInRange)
+        list.changes += found.changes
+        list.hasMore = list.hasMore || found.hasMore
+        if isLimited, !found.changes.isEmpty { list.cut(to: query) }
         return isRead
     }
 }

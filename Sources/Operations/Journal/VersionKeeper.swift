@@ -20,7 +20,7 @@ final class VersionKeeper {
     /// The last entry that is missing; nil if the file accounts for all.
     private(set) var missed: LogIndex?
     /// True if the file may have bytes of erased values.
-    private var needsScrub: Bool = false
+    private var hasTraces: Bool
     private var newestWallTime: UInt64 = 0
 
     /// The owners of losses that concern every writer.
@@ -32,7 +32,7 @@ final class VersionKeeper {
 
     init(in journal: JournalStorage, sealer: Sealer, budget: Int) throws(StorageError) {
         (self.storage, self.sealer, self.budget) = (try VersionStorage(in: journal), sealer, budget)
-        self.through = try self.storage.mark()
+        (self.through, self.hasTraces) = (try self.storage.mark(), try self.storage.hasTraces)
         for loss in try self.storage.losses() { self.losses[loss.owner] = loss }
         try self.storage.forEach { page in
             self.bytes += page.size + VersionShares.overhead
@@ -41,8 +41,11 @@ final class VersionKeeper {
             return true
         }
         guard budget == 0, self.through > .zero else { return }
-        try journal.together { try self.storage.removeAll() }
-        (self.through, self.losses, self.bytes, self.needsScrub) = (.zero, [:], 0, true)
+        try journal.together {
+            try self.storage.removeAll()
+            try self.noteTraces()
+        }
+        (self.through, self.losses, self.bytes) = (.zero, [:], 0)
     }
 
     /// Call it if changes up to this entry will never be added.
@@ -60,7 +63,7 @@ final class VersionKeeper {
     /// - Parameter mark: all changes up to this entry have arrived; nil if that is not known.
     func add(_ entries: [LoggedChanges], mark: LogIndex?) throws(StorageError) {
         if self.budget == 0 {
-            self.needsScrub = self.needsScrub || entries.contains { Self.erasure(in: $0) != nil }
+            if entries.contains(where: { Self.erasure(in: $0) != nil }) { try self.noteTraces() }
             return
         }
         self.newestWallTime = max(self.newestWallTime, entries.last?.wallTime ?? 0)
@@ -89,7 +92,8 @@ final class VersionKeeper {
     private func forgetIfMissed() throws(StorageError) {
         guard let missed else { return }
         try self.storage.removeAll()
-        (self.needsScrub, self.bytes, self.losses) = (self.needsScrub || self.bytes > 0, 0, [:])
+        if self.bytes > 0 { try self.noteTraces() }
+        (self.bytes, self.losses) = (0, [:])
         var span = VersionSpan(owner: Self.unseen, author: nil, first: .zero, last: missed)
         (span.time, span.wallTime) = (SystemClock.wallTime(), self.newestWallTime)
         self.through = max(self.through, missed)
@@ -215,13 +219,16 @@ final class VersionKeeper {
             try self.put(next, replacing: page.id)
         }
         try self.storage.mark(self.through)
-        self.needsScrub = true
+        try self.noteTraces()
     }
 
-    /// Removes the bytes of erased values from the file. No transaction may be open.
-    func scrubIfNeeded() throws(StorageError) {
-        guard self.needsScrub else { return }
-        try self.storage.scrub()
-        self.needsScrub = false
+    private func noteTraces() throws(StorageError) {
+        try self.storage.noteTraces()
+        self.hasTraces = true
+    }
+
+    /// Removes the bytes of erased values from the file, or leaves that to the next call. No transaction may be open.
+    func removeTraces() throws(StorageError) {
+        if self.hasTraces, try self.storage.removeTraces() { self.hasTraces = false }
     }
 }

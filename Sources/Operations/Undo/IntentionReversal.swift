@@ -12,7 +12,7 @@ struct IntentionReversal {
 
     private static let sourceMark: String = "source "
 
-    /// Nil unless the steps change intentions.
+    /// Nil unless the steps change intentions that can go back one by one.
     init?(_ steps: [Reversal<UndoRecord>.Step], present: UndoRecord?, overwrites: Bool) {
         guard let any = present ?? steps.first?.before ?? steps.first?.after, any.isIntentions else { return nil }
         let all: [(before: Parts, after: Parts)] = steps.map { (Self.parts($0.before), Self.parts($0.after)) }
@@ -29,6 +29,9 @@ struct IntentionReversal {
             if !Self.areSame(reversal.target, now[name]) { target[name] = reversal.target }
             wanted[name] = reversal.hasConflict ? reversal.wanted : target[name]
         }
+        // An intention keeps its id when it gets another source. It must not exist with both.
+        let ids: [String] = target.values.compactMap { $0.fields["LegacyID"]?.text }.filter { !$0.isEmpty }
+        guard Set(ids).count == ids.count else { return nil }
         self.hasConflict = wanted != target
         // A stored version keeps the spelling of its author.
         func record(_ parts: Parts) -> UndoRecord? {

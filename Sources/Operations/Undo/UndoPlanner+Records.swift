@@ -67,8 +67,12 @@ extension UndoPlanner {
     /// have gone back.
     private static func place(_ target: UndoRecord?, _ present: UndoRecord?) -> Int {
         guard let any = target ?? present else { return 0 }
-        // An allow for any destination must not exist without the denies for single ones.
-        if any.id == RecordSelector.wildcardEntry { return target == nil ? .min : .max }
+        // The intentions for any destination close before those for single ones change, and open afterwards.
+        if any.id == RecordSelector.wildcardEntry {
+            let allows: Bool =
+                any.body.fields["Sources"]?.elements.contains { $0.fields["Action"]?.text != "deny" } == true
+            return allows == (target == nil) ? .min : .max
+        }
         let kind: Int = 100 * (1 + (RecordKind.allCases.firstIndex(of: any.kind) ?? 0))
         guard any.kind == .config else { return target == nil ? -kind : kind }
         let rank: Int = Self.firstEntries.firstIndex { any.id.hasPrefix($0) } ?? Self.firstEntries.count

@@ -21,10 +21,12 @@ public struct VersionQuery: Sendable {
     public var bytesMax: Int = .max
     /// The caller whose share of the waiting queries this one uses.
     public var owner: String = ""
-    /// It runs on the journal's thread.
+    /// It leaves other changes out. Both functions run on the journal's thread.
     public var admits: @Sendable (RecordChange) -> Bool = { _ in true }
-    /// True ends the query at the first change that is not admitted.
-    public var needsAll: Bool = false
+    /// It ends the query at an admitted change.
+    public var refuses: @Sendable (RecordChange) -> Bool = { _ in false }
+    /// True makes a loss count whatever its keys are. A caller could otherwise spell out their hidden names.
+    public var ignoresLostNames: Bool = false
 
     public init() {}
 }
@@ -34,7 +36,7 @@ public struct VersionList: Sendable {
     public var changes: [RecordChange] = []
     /// True if a limit has left older ones out.
     public var hasMore: Bool = false
-    /// The change that has ended a query with `needsAll`.
+    /// The change that has ended the query.
     public var refused: RecordChange?
     /// The newest loss that may have taken chosen changes.
     public var loss: VersionLoss?

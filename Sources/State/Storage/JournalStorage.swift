@@ -182,11 +182,6 @@ public final class JournalStorage {
         let free: Int64 = try self.file.integer("PRAGMA freelist_count") ?? 0
         let all: Int64 = try self.file.integer("PRAGMA page_count") ?? 0
         guard free * 4096 > Self.spareBytes, free * 4 > all * 3 else { return }
-        try self.rewrite()
-    }
-
-    /// Afterwards, no free page and no write-ahead log has deleted bytes.
-    func rewrite() throws(SQLiteFailure) {
         try self.file.execute("VACUUM")
         _ = try self.file.text("PRAGMA wal_checkpoint(TRUNCATE)")
     }

@@ -54,7 +54,7 @@ public final class VersionStorage {
                 CREATE TABLE IF NOT EXISTS version_pages(id INTEGER PRIMARY KEY, owner INTEGER NOT NULL, \(Self.spanTypes),
                   body BLOB NOT NULL);
                 CREATE TABLE IF NOT EXISTS version_losses(owner INTEGER PRIMARY KEY, \(Self.spanTypes));
-                CREATE TABLE IF NOT EXISTS version_state(id INTEGER PRIMARY KEY, through INTEGER NOT NULL)
+                CREATE TABLE IF NOT EXISTS version_state(key TEXT PRIMARY KEY, value INTEGER NOT NULL)
                 """)
             self.putPage = try file.prepare(
                 "INSERT OR REPLACE INTO version_pages(\(Self.spanColumns),body,id) VALUES(?1,?2,?3,?4,?5,?6,?7,?8,?9,?10)"
@@ -149,24 +149,51 @@ public final class VersionStorage {
 
     /// Pages and losses account for each change up to the marked entry, and up to their own last one.
     public func mark() throws(StorageError) -> LogIndex {
-        try self.converting { LogIndex(UInt64(clamping: try $0.integer("SELECT through FROM version_state") ?? 0)) }
+        try self.converting {
+            LogIndex(UInt64(clamping: try $0.integer("SELECT value FROM version_state WHERE key='through'") ?? 0))
+        }
     }
 
     public func mark(_ index: LogIndex) throws(StorageError) {
-        try self.converting { try $0.execute("INSERT OR REPLACE INTO version_state VALUES(1,\(index.rawValue))") }
+        try self.converting {
+            try $0.execute("INSERT OR REPLACE INTO version_state VALUES('through',\(index.rawValue))")
+        }
     }
 
     public func removeAll() throws(StorageError) {
         try self.converting {
-            try $0.execute("DELETE FROM version_pages; DELETE FROM version_losses; DELETE FROM version_state")
+            try $0.execute("DELETE FROM version_pages; DELETE FROM version_losses")
+            try self.mark(.zero)
         }
     }
 
-    /// Removes the values that 0.5.0 and older keep in rows, and all traces of removed values. No transaction may be open.
-    public func scrub() throws(StorageError) {
+    // MARK: - Traces of removed values
+
+    public var hasTraces: Bool {
+        get throws(StorageError) {
+            try self.converting { try $0.integer("SELECT value FROM version_state WHERE key='traces'") == 1 }
+        }
+    }
+
+    /// Notes that free pages may have secrets. It also removes the values that 0.5.0 and older keep in rows.
+    public func noteTraces() throws(StorageError) {
         try self.converting { file in
             try file.execute("UPDATE journal SET value=NULL WHERE value IS NOT NULL")
-            try self.journal.rewrite()
+            try file.execute("INSERT OR REPLACE INTO version_state VALUES('traces',1)")
+        }
+    }
+
+    /// Rewrites the file, and empties its write-ahead log. No transaction may be open.
+    /// - Returns: false while a snapshot reads the file. The traces stay then.
+    public func removeTraces() throws(StorageError) -> Bool {
+        try self.converting { file in
+            // The first column is 1 if a reader is in the way.
+            let checkpoint: String = "PRAGMA wal_checkpoint(TRUNCATE)"
+            guard try file.integer(checkpoint) == 0 else { return false }
+            try file.execute("VACUUM")
+            guard try file.integer(checkpoint) == 0 else { return false }
+            try file.execute("DELETE FROM version_state WHERE key='traces'")
+            return true
         }
     }
 

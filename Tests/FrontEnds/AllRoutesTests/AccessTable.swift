@@ -268,8 +268,7 @@ extension AccessRow {
             "DELETE /v1/operator/journal/history", "operator:write,key:write web", "operator/journal/history?key=web"),
         .init(
             "GET /v1/operator/journal/undo", "key:write web",
-            "operator/journal/undo?key=web&since=1970-01-01T00:00:00Z",
-            lacking: .says("403 Permission denied: the token may not write")),
+            "operator/journal/undo?key=web&since=1970-01-01T00:00:00Z"),
         .init("GET /v1/operator/join-tokens", "operator:read"),
         .init("PUT /v1/operator/join-token", "operator:write", answer: nil),
         .init("DELETE /v1/operator/join-token/*", "operator:write", answer: nil),

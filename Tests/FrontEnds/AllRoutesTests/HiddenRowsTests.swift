@@ -60,7 +60,7 @@ enum HiddenRowsException: CaseIterable {
         "GET /v1/operator/doctor", "GET /v1/internal/doctor",
         // Their rows come from running proxies. test_mesh_arrival.py hides them.
         "GET /v1/connect/outdated-proxies", "GET /v1/internal/connect/held",
-        // It refuses a token that may not write each chosen record. test_undo.py hides some.
+        // It needs permission to write. test_undo.py hides records from it.
         "GET /v1/operator/journal/undo",
         // It needs a node's certificate.
         "GET /v1/internal/connect/signed",

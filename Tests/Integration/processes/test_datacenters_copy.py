@@ -1,6 +1,7 @@
 # takes: 60 s
 """Global tokens, policies, roles and config entries exist once. A secondary has a copy of the primary's."""
 
+import concurrent.futures
 import uuid
 
 import pytest
@@ -8,6 +9,7 @@ from datacenters import KEYS, LINK_WARNINGS, Datacenter, gauge, intention, runni
 from harness import Token, eventually, run
 from keys import has_only_the_newest_key, rotate_in_background
 from logins import login
+from undoing import last_index, undo
 from workloads import Signer
 
 SERVICES = 'service_prefix "" {\n policy = "write"\n intentions = "write"\n}'
@@ -224,3 +226,15 @@ def test_a_new_leader_copies_a_difference_of_several_mebibytes_at_one_index(pair
     leader.start()
     eventually(lambda: leader.get("/v1/acl/policy/name/large-7?stale")["Rules"] == rules)
     secondary.copy_is("current")
+
+
+def test_an_undo_at_the_primary_reaches_the_secondary_and_its_watches(primary, secondary):
+    far, path = secondary.agent(), "/v1/config/service-defaults/undone"
+    for word in ("right", "wrong"):
+        far.put("/v1/config", defaults("undone", word=word))
+    selector = "config:service-defaults/undone"
+    assert "-datacenter=dc1" in undo(far, last_index(far, selector), status=2)["Skipped"][0]["Reason"]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        watch = pool.submit(far.get, f"{path}?index={far.ask(path).index}&wait=15s")
+        undo(far, "-datacenter=dc1", last_index(primary.agent(), selector))
+    assert watch.result()["Meta"] == {"word": "right"}

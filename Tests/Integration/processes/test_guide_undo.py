@@ -18,7 +18,8 @@ def without_times_and_indexes(text):
 
 def test_the_guide_works(cluster, folder):
     agent = cluster.agent()
-    anna, deploys = (cluster.token('key_prefix "shop/" { policy = "write" }', Description=d) for d in ("anna", "deploys"))
+    rules = 'key_prefix "shop/" { policy = "write" }'
+    anna, deploys = (cluster.token(rules, Description=name) for name in ("anna", "deploys"))
     agent.put("/v1/kv/shop/db/host", b"db-1.internal", token=anna)
     agent.put("/v1/kv/shop/db/host", b"localhost", token=deploys)
     index = {"40211": last_index(agent, "key:shop/")}

@@ -119,6 +119,12 @@ def test_each_kind_returns_with_its_id_and_works(cluster, folder):
     assert restore(agent, backup, *selectors, flags=["-overwrite"])["Written"] == len(paths)
     assert records() == before
 
+    # The servers delete the rules of a deleted auth method some seconds later.
+    method = agent.get("/v1/acl/auth-method/jobs")
+    agent.delete("/v1/acl/auth-method/jobs")
+    agent.put("/v1/acl/auth-method", {name: method[name] for name in ("Name", "Type", "Config")})
+    assert restore(agent, backup, "binding-rule:jobs/")["Written"] == 1 and records() == before
+
 
 def test_locks_and_taken_names_stay_away(cluster, folder):
     agent = cluster.agent()

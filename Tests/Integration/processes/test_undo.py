@@ -4,10 +4,11 @@
 import base64
 import json
 import re
+import subprocess
 import time
 
 import pytest
-from harness import eventually, run
+from harness import SERAI, eventually, run
 from terminal import typed_command
 from undoing import history, last_index, tree, undo, write_tree
 
@@ -105,11 +106,56 @@ def test_history_and_undo_need_the_present_permissions(cluster):
         assert names == ({"team/ours/a"} if selector == "key:*" else set())
     for words in (["kv", "history", "team/theirs/hidden-name"], ["history", "policy:*"]):
         assert "Permission denied" in agent.serai(*words, token=writer, check=False).stderr
+    # A selector that matches a hidden name gets the same response as one that matches nothing.
+    for kind in ("key:team/theirs/", "config:service-defaults/", "query:"):
+        paths = [f"/v1/operator/journal/undo?since=1h&only={kind}{name}*" for name in ("hidden", "absent")]
+        assert len({(answer.status, answer.text) for answer in (agent.ask(p, token=writer) for p in paths)}) == 1
+    wide = undo(agent, "-dry-run", "-only", "key:team/", index, token=writer)
+    assert len(wide["Changes"]) == 1 and wide["Warnings"] == ["records that the token may not read are not chosen"]
     assert "key team/ours/a" in undo(agent, "-only", "key:team/ours/", index, status=1, token=reader)
     refusal = undo(agent, index, status=1, token=writer)
     assert "Permission denied" in refusal and "hidden-name" not in refusal and tree(agent, "team/") == {}
     undo(agent, "-only", "key:team/ours/", index, token=writer)
     assert tree(agent, "team/") == {"team/ours/a": (b"ours", 0)}
+
+
+@pytest.mark.parametrize(("before", "after"), [("deny", "allow"), ("allow", "deny"), (None, "allow"), (None, "deny")])
+def test_the_wildcard_closes_first_and_opens_last(cluster, before, after):
+    agent, author = cluster.agent(), cluster.token(Policies=[{"Name": "global-management"}])
+    path = "/v1/connect/intentions/exact?source=any&destination="
+    if before:
+        agent.put(f"{path}*", {"Action": before})
+    for name, action in [("*", after), ("guarded", "deny")]:
+        agent.put(path + name, {"Action": action}, token=author)
+    names = [change["Name"] for change in undo(agent, "-by", author.accessor, "-since", "1h")["Changes"]]
+    assert names.index("service-intentions/*") == (0 if after == "allow" else 1)
+    agent.delete(f"{path}*")
+
+
+def test_an_intention_that_got_another_source_keeps_one_id(cluster):
+    agent = cluster.agent()
+    body = {"SourceName": "web", "DestinationName": "moved", "Action": "allow"}
+    path = f"/v1/connect/intentions/{agent.post('/v1/connect/intentions', body)['ID']}"
+    agent.put(path, body | {"SourceName": "web2"})
+    index = last_index(agent, "intention:moved")
+    agent.put(path, body | {"SourceName": "web2", "Action": "deny"})
+    assert undo(agent, index, status=2)["Written"] == 0
+    undo(agent, "-overwrite", index)
+    assert [source["Name"] for source in agent.get("/v1/config/service-intentions/moved")["Sources"]] == ["web"]
+
+
+def test_a_run_that_ends_early_names_the_time_that_finishes_it(cluster):
+    agent, author = cluster.agent(), cluster.token('key_prefix "halted/" { policy = "write" }')
+    keys = {f"halted/{number:04}": (b"kept", 0) for number in range(5000)}
+    write_tree(agent, keys)
+    agent.delete("/v1/kv/halted/?recurse", token=author)
+    words = [SERAI, "undo", "-by", author.accessor, "-since"]
+    with subprocess.Popen([*words, "1h"], env=agent.environment(author), stderr=subprocess.PIPE, text=True) as first:
+        since = next(found[1] for line in first.stderr if (found := re.search(r"with -since (\S+)", line)))
+        eventually(lambda: agent.get("/v1/kv/halted/0000"), pause=0.01)
+        first.kill()
+    eventually(lambda: undo(agent, "-by", author.accessor, "-since", since, token=author))
+    assert tree(agent, "halted/") == keys
 
 
 def test_locks_and_other_kinds_stay_away(cluster):
@@ -143,7 +189,8 @@ def test_erased_values_are_gone_from_each_server(cluster):
         done = agent.serai("kv", "history", "-erase", "leak/password", token=cluster.token(rules), check=False)
         assert "Permission denied" in done.stderr
     operator = cluster.token('operator = "write"\nkey "leak/password" { policy = "write" }')
-    agent.serai("kv", "history", "-erase", "leak/password", token=operator)
+    assert agent.serai("kv", "history", "-erase", "leak/password", token=operator).stderr == ""
+    assert "no old values of leak/." in agent.serai("kv", "history", "-erase", "leak/", check=False).stderr
     agent.serai("history", "-erase", "config:service-defaults/leak")
     for server in cluster.servers:
         shown = server.ask("/v1/operator/journal?values&key=leak/&consistent").text

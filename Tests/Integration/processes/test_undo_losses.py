@@ -43,7 +43,7 @@ def test_a_server_that_was_away_asks_another_and_has_no_erased_value(cluster):
         agent.put("/v1/kv/password", value)
     assert "aHVudGVyMg" in str(history(absent, "key:password"))
     absent.stop()
-    agent.serai("kv", "history", "-erase", "password")
+    assert f"no confirmation from {absent.name}." in agent.serai("kv", "history", "-erase", "password").stderr
     agent.delete("/v1/kv/away/?recurse")
     index = last_index(agent, "key:away/")
     for number in range(300):

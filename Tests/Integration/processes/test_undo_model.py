@@ -82,10 +82,9 @@ class World:
             self.node.put(f"/v1/acl/policy/{known}", body, token=token)
 
     def write(self, token):
-        change, selector = self.dice.choice(
-            [(self.change_keys, "key:m/")] * 3
-            + [(self.change_entry, "config:*"), (self.change_intentions, "config:*"), (self.change_policy, "policy:m-*")]
-        )
+        kinds = [(self.change_keys, "key:m/")] * 3 + [(self.change_policy, "policy:m-*")]
+        kinds += [(self.change_entry, "config:*"), (self.change_intentions, "config:*")]
+        change, selector = self.dice.choice(kinds)
         change(token)
         before, self.state = self.state, self.read()
         pairs = {name: (before.get(name), self.state.get(name)) for name in before.keys() | self.state.keys()}

@@ -9,7 +9,7 @@ import urllib.parse
 import pytest
 from harness import READER, Interface, Load, Token, eventually, stays
 
-MOST_BYTES = 105_000
+MOST_BYTES = 100_000
 SERVICES = 300
 # The scripts of the other pages come when the browser is idle. This holds them back.
 HOLD = """

@@ -4,6 +4,7 @@ import Journal
 import Logging
 import Protocol
 import Registry
+import Storage
 import Testing
 import Threads
 import Undo
@@ -171,6 +172,35 @@ import Units
             }
         }
         #expect(refused.count >= 23 && Set(refused) == ["greedy"])
+    }
+
+    @Test("An erasure leaves no byte of the old page in the file, also if a reader or a restart comes between")
+    func traces() async throws {
+        var log = try JournalTests.Log()
+        for value in [String(repeating: "s", count: 20_000), "new"] { try log.put("a", value) }
+        let (disk, before) = (Disk(), log.changes)
+        let order = Erasure([try RecordSelector("key:a")]).document(id: "a")
+        try log.run {
+            ($0.documentPut.kind, $0.documentPut.name, $0.documentPut.body) = (order.kind, "a", .init(order.body))
+        }
+        var piece = Data()
+        func isInFiles() -> Bool {
+            ["", "-wal"].contains { FileManager.default.contents(atPath: disk.path + $0)?.range(of: piece) != nil }
+        }
+        try await disk.run { journal in
+            journal.add(before)
+            journal.flush(through: .zero)
+            let reader = try SQLiteFile(path: disk.path, vfs: "unix-excl")
+            try reader.execute("BEGIN")
+            piece = Data(
+                try #require(
+                    Hex.decode(try reader.text("SELECT lower(hex(substr(body,10000,16))) FROM version_pages") ?? "")))
+            journal.add(log.changes)
+            journal.flush(through: .zero)
+            #expect(piece.count == 16 && isInFiles())
+        }
+        try await disk.run { $0.flush(through: .zero) }
+        #expect(!isInFiles())
     }
 
     @Test("Values end with the retention")

@@ -65,3 +65,25 @@ export function changes(rows, here) {
 /** "14:28:30", with the day if that was not today. @param {Date} at */
 export const moment = at => at.toDateString() === new Date().toDateString() ? clock(at)
   : `${at.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} ${clock(at).slice(0, 5)}`
+
+/** The kinds of config entries that belong to the service of their name. */
+export const ofService = ['service-defaults', 'service-router', 'service-splitter', 'service-resolver']
+/** Chooses all config entries that have this name. @param {string} name */
+export const entriesOf = name => [...ofService, 'service-intentions', 'ingress-gateway', 'terminating-gateway', 'api-gateway']
+  .map(kind => `of=${encodeURIComponent(`config:${kind}/${name}`)}`).join('&')
+
+/**
+ * The list of undo.js. Its script comes only when a page asks, because it is of no use without a server.
+ * @param {AbortSignal} signal @param {() => void} redraw @param {() => Promise<string|null>} [present]
+ */
+export function past(signal, redraw, present) {
+  /** @type {ReturnType<typeof import('./undo.js').list>|undefined} */
+  let loaded
+  const loading = import('./undo.js').then(({ list }) => { loaded = list(signal, redraw, present) }, () => {})
+  return {
+    /** @param {string} [records] */
+    renew: records => loading.then(() => loaded?.renew(records)),
+    get bringBack() { return loaded?.bringBack },
+    view: (title, edit) => loaded?.view(title, edit) ?? false,
+  }
+}

@@ -7,7 +7,7 @@ import { stateOf, words } from './health.js'
 import { affected, answerOf, changed, conditions, entryOf, few, isSource, peerOf, replace, starOf, withPeers } from './intentions.js'
 import { matrix } from './matrix.js'
 import { toService } from './places.js'
-import { past } from './undo.js'
+import { past } from './history.js'
 
 /** Rows of the table, and services of the matrix. Who looks for others can search. */
 const mostRows = 200, mostServices = 40

@@ -3,7 +3,7 @@
 import { follow, followJournal, get, token } from './api.js'
 import { count, h, many, patch, sign } from './dom.js'
 import { linesOf, says, stateOf, stateOfChecks, words } from './health.js'
-import { changes, moment } from './history.js'
+import { changes, entriesOf, moment, past } from './history.js'
 import { detail } from './instance.js'
 import { answerOf, deciding, peerOf, withPeers } from './intentions.js'
 import { outputs } from './now.js'
@@ -12,7 +12,6 @@ import { datacenter, to, toInstance, toNode, toService } from './places.js'
 import { routing } from './routing.js'
 import { age, clock, since } from './since.js'
 import { traffic } from './traffic.js'
-import { entriesOf, past } from './undo.js'
 
 const most = 50
 const worst = ['critical', 'warning', 'maintenance', 'passing']

@@ -3,18 +3,12 @@
 import { get, send } from './api.js'
 import { ask } from './dialog.js'
 import { h, many } from './dom.js'
-import { moment, who } from './history.js'
+import { moment, ofService, who } from './history.js'
 import { decode, differences, readable } from './lines.js'
 import { age } from './since.js'
 
 /** So many changes come at once. A difference shows so many lines in the list and in a question, and characters of each. */
 const step = 10, listed = 40, asked = 1000, widest = 300
-
-/** The kinds of config entries that belong to the service of their name. */
-const ofService = ['service-defaults', 'service-router', 'service-splitter', 'service-resolver']
-/** Chooses all config entries that have this name. @param {string} name */
-export const entriesOf = name => [...ofService, 'service-intentions', 'ingress-gateway', 'terminating-gateway', 'api-gateway']
-  .map(kind => `of=${encodeURIComponent(`config:${kind}/${name}`)}`).join('&')
 
 function needToWrite({ Kind, Name }) {
   const [kind] = Name.split('/'), Segment = Kind === 'key' ? Name : Name.slice(kind.length + 1)
@@ -73,7 +67,7 @@ const gap = missing => missing && h('p', { class: 'under' }, `Changes until ${mo
  * @param {() => void} redraw
  * @param {() => Promise<string|null>} [present] reads the text of the key, which a plan does not contain
  */
-export function past(signal, redraw, present) {
+export function list(signal, redraw, present) {
   let query = '', changes = [], hasMore = false, missing, failure = '', result = '', isBusy = false, isReading = false, isStale = false
   /** Whether the token may write a record, by its name. @type {Map<string, boolean>} */
   const rights = new Map()

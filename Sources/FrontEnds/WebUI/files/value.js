@@ -4,12 +4,11 @@
 import { connection, follow, get, send } from './api.js'
 import { ask } from './dialog.js'
 import { count, h, many } from './dom.js'
-import { who } from './history.js'
+import { past, who } from './history.js'
 import { size } from './keytree.js'
 import { decode, differences, readable } from './lines.js'
 import { own, toNode, toService } from './places.js'
 import { age, clock } from './since.js'
-import { past } from './undo.js'
 
 /**
  * @typedef {{bytes: Uint8Array, text: string|null, ends: string, index: number, made: number, flags: number, session: string}} Entry

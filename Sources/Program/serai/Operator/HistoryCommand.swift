@@ -59,7 +59,7 @@ struct HistoryOptions: ParsableArguments {
         if history.Changes.isEmpty { Output.error("The journal has no changes of this that your token may read.") }
         for change in history.Changes.reversed() { Output.line(Self.text(change)) }
         if history.More, let oldest = history.Changes.last {
-            Output.error("There are more. Raise -limit, or use -before \(oldest.Index).")
+            Output.error("There are more. Raise -limit, or go on with the earlier writes: -before \(oldest.Index).")
         } else if let missing = history.Missing {
             Output.error(
                 "Changes until \(UndoText.localTime(missing.Until)) may be missing: \(Output.harmless(missing.Reason))."
@@ -77,8 +77,12 @@ struct HistoryOptions: ParsableArguments {
         {
             throw CommandFailure("Nothing was erased. -force erases without confirmation.")
         }
-        try await api.client().send(.DELETE, Self.path, query: records).demandOldValues(
-            failing: "Error! Nothing was erased")
+        let reply: AgentReply = try await api.client().send(.DELETE, Self.path, query: records)
+        try reply.demandOldValues(failing: "Error! Nothing was erased")
+        guard reply.text == "true" else {
+            throw CommandFailure(
+                "Error! The journal has no old values of \(names). For all keys with a prefix, use kv history -recurse")
+        }
         api.showDone(
             "Erased the old values of \(names). The present values stay, and so do the Raft log and the backups.")
     }
@@ -102,7 +106,7 @@ struct HistoryOptions: ParsableArguments {
         guard let version else { return nil }
         if let text = version.Text { return text }
         guard let bytes = version.Value.flatMap({ try? Base64.decode($0) }) else {
-            return "(\(version.Size ?? 0) bytes that a later change has)"
+            return "(\(version.Size ?? 0) bytes that are not at hand)"
         }
         return String(validating: bytes, as: UTF8.self) ?? "(\(bytes.count) bytes that are no text)"
     }

@@ -72,5 +72,6 @@ extension AgentReply {
                 "\(failing): the agent or its server keeps no old values. Ask an upgraded server of Serai")
         }
         try self.demandSuccess(failing: failing)
+        self.showWarning()
     }
 }

@@ -43,6 +43,9 @@ struct UndoRun {
         if asks, !report.Changes.isEmpty, !Question.isAgreed("Write these records? Only \"yes\" goes on: ") {
             throw CommandFailure("Nothing was written. -force writes without confirmation.")
         }
+        if self.plan.Since != nil, self.plan.Writes.count > 1 {
+            Output.error("\(self.secondRun) finishes this one if it ends early.")
+        }
         try await self.write(&report)
         Output.line(
             self.isJSON
@@ -61,7 +64,7 @@ struct UndoRun {
         if !lines.isEmpty { throw CommandFailure(lines.joined(separator: "\n"), code: 2) }
     }
 
-    /// A duration would choose other writes later.
+    /// A duration would choose other writes later, at last only those of this run.
     private var secondRun: String {
         "A second run" + (self.plan.Since.map { " with -since \(Output.harmless($0))" } ?? "")
     }

@@ -28,11 +28,11 @@ def old_values(site: Deployment) -> Check:
                 undo(node, found["Changes"][0]["Index"], token=token)
             assert tree(node, prefix, token) == keys(prefix) or "Missing" in found
         prefix = f"undone/{next(rounds)}/"
-        node.serai("kv", "history", "-erase", "-recurse", prefix, token=token)
         write_tree(node, keys(prefix))
         node.delete(f"/v1/kv/{prefix}?recurse", token=token)
         undo(node, last_index(node, f"key:{prefix}", token), token=token)
         assert tree(node, prefix, token) == keys(prefix)
+        node.serai("kv", "history", "-erase", "-recurse", prefix, token=token)
         node.delete(f"/v1/kv/{prefix}?recurse", token=token)
         deleted[:] = [prefix]
 
