@@ -181,7 +181,8 @@ def tidy(answer, side: int):
         answer.body = re.sub(rb'(mesh root |"SecondsLeft":\s*)[0-9a-f]+', rb"\g<1>0", answer.body)
         # The check of a sidecar has no output until its first probe, which comes at a random time.
         answer.body = re.sub(rb'dial tcp 127\.0\.0\.1:210\d\d: connect:[^"]*', b"", answer.body)
-        answer.headers = [(name, "1" if name == "X-Consul-ModifyIndex" else value) for name, value in answer.headers]
+        indexes = ("X-Consul-ModifyIndex", "X-Serai-Index")
+        answer.headers = [(name, "1" if name in indexes else value) for name, value in answer.headers]
     return answer
 
 
