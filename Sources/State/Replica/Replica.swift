@@ -192,6 +192,11 @@ public struct Replica: Sendable {
         self.noteReadiness(into: &directives)
     }
 
+    /// True if the next `flush` may take long: it applies entries, proposes costly ones, or begins the duties of a leader.
+    public var hasCostlyFlush: Bool {
+        self.raft.hasEntriesToApply || self.costly.isActive || self.isLeader != self.wasLeader || !self.isReady
+    }
+
     /// The time at which the next tick is needed.
     public var nextDeadline: Instant { self.raft.nextDeadline }
 

@@ -35,7 +35,7 @@ public final class BatchedWakeups {
         self.waiting.removeAll(keepingCapacity: true)
     }
 
-    fileprivate static var ofThisThread: BatchedWakeups? {
+    static var ofThisThread: BatchedWakeups? {
         pthread_getspecific(Self.key).map { Unmanaged.fromOpaque($0).takeUnretainedValue() }
     }
 

@@ -36,8 +36,20 @@ extension EventLoop {
         }
     }
 
-    /// Runs `body` immediately if this is already the loop's thread.
+    /// Runs `body` immediately if this is already the loop's thread, unless that thread gathers its wakeups.
     public func run(_ body: @escaping @Sendable () -> Void) {
-        if self.inEventLoop { body() } else { self.hop(body) }
+        if self.inEventLoop, BatchedWakeups.ofThisThread == nil { body() } else { self.hop(body) }
+    }
+}
+
+extension Scheduled where T == Void {
+    /// Waits for a timer of an event loop. A task on that loop wakes no other thread, whereas `Task.sleep` wakes two.
+    /// - Throws: if the timer or the task is cancelled.
+    public func wait() async throws {
+        try await withTaskCancellationHandler {
+            try await self.futureResult.get()
+        } onCancel: {
+            self.cancel()
+        }
     }
 }

@@ -10,6 +10,9 @@ public final class Inbox<Item: Sendable>: @unchecked Sendable {
     @usableFromInline var items: [Item] = []
     @usableFromInline var closed = false
     @usableFromInline var sleeping = false
+    /// True while another thread does the taker's work. The taker then does not return from `take`.
+    @usableFromInline var isLent: Bool = false
+    @usableFromInline var waitsForBorrower: Bool = false
     @usableFromInline let limit: Int
     /// The second of the monotonic clock from which the taker's `ThreadCache` is to be flushed.
     @usableFromInline var flushDue: Int?
@@ -69,6 +72,10 @@ public final class Inbox<Item: Sendable>: @unchecked Sendable {
     public func take(timeout: Nanoseconds) -> [Item]? {
         pthread_mutex_lock(self.mutex)
         if self.items.isEmpty, !self.closed, timeout > .zero { self.sleep(for: timeout) }
+        while self.isLent {
+            self.waitsForBorrower = true
+            pthread_cond_wait(self.condition, self.mutex)
+        }
         let taken = self.items
         self.items = []
         // The next batch is probably as long. Growing step by step would move its items several times.
@@ -76,6 +83,28 @@ public final class Inbox<Item: Sendable>: @unchecked Sendable {
         let ended = taken.isEmpty && self.closed
         pthread_mutex_unlock(self.mutex)
         return ended ? nil : taken
+    }
+
+    /// Does the work of the sleeping taker on the calling thread, which saves a wake-up. `work` never runs beside the taker or
+    /// another borrower, and items keep their order. The taker's timeout goes on.
+    /// - Returns: false if the taker is awake, or if an item is not `accepted`. All items then stay in the queue.
+    @inlinable
+    public func borrow(if accepted: (Item) -> Bool, _ work: ([Item]) -> Void) -> Bool {
+        pthread_mutex_lock(self.mutex)
+        guard self.sleeping, !self.isLent, !self.items.isEmpty, self.items.allSatisfy(accepted) else {
+            pthread_mutex_unlock(self.mutex)
+            return false
+        }
+        let taken: [Item] = exchange(&self.items, with: [])
+        self.isLent = true
+        pthread_mutex_unlock(self.mutex)
+        work(taken)
+        pthread_mutex_lock(self.mutex)
+        self.isLent = false
+        let wake: Bool = exchange(&self.waitsForBorrower, with: false)
+        pthread_mutex_unlock(self.mutex)
+        if wake { pthread_cond_signal(self.condition) }
+        return true
     }
 
     /// Call it with the mutex held. It flushes the thread's cache at most twice a minute, and only once in a long sleep.

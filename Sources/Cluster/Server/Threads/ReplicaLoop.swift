@@ -16,6 +16,8 @@ import Units
 
 /// The thread around the replica. It takes all events, lets the replica process them, writes once, and carries out the
 /// replica's directives. It makes no decisions that depend on the protocol's state.
+///
+/// While the thread sleeps, the thread that brings light work takes the turn itself: see `serve`.
 final class ReplicaLoop: Sendable {
     let inbox: Inbox<LoopItem>
     let published: Mutex<Published>
@@ -32,6 +34,8 @@ final class ReplicaLoop: Sendable {
     /// The replica held this state when the thread ended.
     let lastState: Mutex<HeldState?> = Mutex(nil)
     private let tuning: Mutex<ReplicaInput?> = Mutex(nil)
+    /// Nil unless the thread runs.
+    private let current: Mutex<LoopState?> = Mutex(nil)
 
     /// True from `start` to the end. Items are accepted only in this time, and each gets a reply.
     var isRunning: Bool { self.running.load(ordering: .acquiring) }
@@ -64,9 +68,11 @@ final class ReplicaLoop: Sendable {
         self.running.store(true, ordering: .releasing)
         self.tuning.withLock { if let input = $0 { self.report(input) } }
         return WorkerThread(name: "serai-replica") {
-            var state = LoopState(replica: replica)
+            let state: LoopState = .init(replica: replica, receivers: receivers)
             PendingRequests.publish(state.replica, to: self.published, watches: self.watches)
-            self.run(&state, receivers)
+            self.current.withLock { $0 = state }
+            self.run(state)
+            self.current.withLock { $0 = nil }
             let held: HeldState? = HeldState(state.replica)
             self.lastState.withLock { $0 = held }
         }
@@ -88,7 +94,9 @@ final class ReplicaLoop: Sendable {
 
     /// Passes on the report of a lower layer. It is never refused, because it answers a request of this loop.
     func report(_ input: ReplicaInput) {
-        self.inbox.post(.input(input), always: true)
+        guard case .persisted = input else { return _ = self.inbox.post(.input(input), always: true) }
+        self.inbox.post(.input(input), always: true, wakes: false)
+        self.serve()
     }
 
     /// Passes on reloaded settings, also to each replica that starts later.
@@ -119,7 +127,7 @@ final class ReplicaLoop: Sendable {
         guard !self.wakeIsDue.exchange(true, ordering: .acquiringAndReleasing) else { return }
         eventLoop.execute {
             self.wakeIsDue.store(false, ordering: .releasing)
-            self.inbox.wake()
+            self.serve()
         }
     }
 
@@ -127,35 +135,56 @@ final class ReplicaLoop: Sendable {
         guard !self.raftWakeIsDue.exchange(true, ordering: .acquiringAndReleasing) else { return }
         eventLoop.execute {
             self.raftWakeIsDue.store(false, ordering: .releasing)
-            self.inbox.wake()
+            self.serve()
         }
     }
 
-    private func run(_ state: inout LoopState, _ receivers: Receivers) {
-        var directives: [ReplicaDirective] = []
+    /// Has the waiting items processed. If the thread sleeps and all items are light, the caller takes the turn. A heartbeat or a
+    /// read then costs no wake-up. Proposals, timers and applying entries stay on the thread, because they may take long.
+    private func serve() {
+        let isServed: Bool = self.inbox.borrow(if: { $0.isLight }) { items in
+            guard let state = self.current.withLock({ $0 }) else { return }
+            let (now, wallTime): (Instant, UInt64) = (SystemClock.now(), SystemClock.wallTime())
+            self.shares.reset()
+            for item in items { self.handle(item, state, at: now, wallTime: wallTime) }
+            if !state.replica.hasCostlyFlush {
+                self.flush(state, at: now, wallTime: wallTime)
+                if state.wakesAt.since(state.replica.nextDeadline) <= Self.tick { return }
+            }
+            // The thread goes on with the turn, or sets an earlier timer.
+            self.inbox.post(.messages([]), always: true)
+        }
+        if !isServed { self.inbox.wake() }
+    }
+
+    private func run(_ state: LoopState) {
         var now = SystemClock.now()
         var (lastTick, lastProgress): (Instant, Instant) = (now, now)
-        while let items = self.inbox.take(timeout: Self.pause(state, at: now)) {
+        while let items = self.inbox.take(timeout: Self.beginPause(state, at: now)) {
             self.shares.reset()
             now = SystemClock.now()
             let wallTime = SystemClock.wallTime()
             for (position, item) in items.enumerated() {
-                if case .stop = item { return self.end(items[(position + 1)...], &state) }
-                self.handle(item, &state, at: now, wallTime: wallTime, into: &directives)
+                if case .stop = item { return self.end(items[(position + 1)...], state) }
+                self.handle(item, state, at: now, wallTime: wallTime)
             }
             if now.since(lastTick) >= Self.tick || now >= state.replica.nextDeadline {
                 lastTick = now
-                state.replica.step(.tick, at: now, wallTime: wallTime, into: &directives)
+                state.replica.step(.tick, at: now, wallTime: wallTime, into: &state.directives)
                 state.pending.expire(at: now)
             }
-            state.replica.flush(at: now, wallTime: wallTime, into: &directives)
-            self.obey(&directives, &state, receivers)
+            self.flush(state, at: now, wallTime: wallTime)
             if now.since(lastProgress) >= .seconds(5) {
                 lastProgress = now
                 self.logProgress(of: state.replica)
             }
         }
-        self.end([], &state)
+        self.end([], state)
+    }
+
+    private func flush(_ state: LoopState, at now: Instant, wallTime: UInt64) {
+        state.replica.flush(at: now, wallTime: wallTime, into: &state.directives)
+        self.obey(&state.directives, state, state.receivers)
     }
 
     /// A start with a long log takes a while, and the server answers nothing meanwhile.
@@ -166,7 +195,14 @@ final class ReplicaLoop: Sendable {
             metadata: ["applied": "\(replica.registry.appliedIndex)", "of": "\(replica.raft.commitIndex)"])
     }
 
-    /// How long to wait for the next item. An idle server spends most of its processor time on waking up.
+    /// How long to wait for the next item. It notes the end of that time.
+    private static func beginPause(_ state: LoopState, at now: Instant) -> Nanoseconds {
+        let pause: Nanoseconds = Self.pause(state, at: now)
+        state.wakesAt = now + pause
+        return pause
+    }
+
+    /// An idle server spends most of its processor time on waking up.
     private static func pause(_ state: LoopState, at now: Instant) -> Nanoseconds {
         if state.replica.raft.hasEntriesToApply, !state.replica.halted { return .zero }
         guard state.replica.isReady, !state.pending.isWaiting else { return Self.tick }
@@ -174,7 +210,7 @@ final class ReplicaLoop: Sendable {
     }
 
     /// Refuses everyone who waits. Later items are not accepted.
-    private func end(_ unhandled: ArraySlice<LoopItem>, _ state: inout LoopState) {
+    private func end(_ unhandled: ArraySlice<LoopItem>, _ state: LoopState) {
         self.running.store(false, ordering: .releasing)
         self.inbox.close()
         self.published.withLock { if $0.halted != nil { ($0.leader, $0.isLeader) = (nil, false) } }
@@ -193,20 +229,17 @@ final class ReplicaLoop: Sendable {
         }
     }
 
-    private func handle(
-        _ item: LoopItem, _ state: inout LoopState, at now: Instant, wallTime: UInt64,
-        into directives: inout [ReplicaDirective]
-    ) {
+    private func handle(_ item: LoopItem, _ state: LoopState, at now: Instant, wallTime: UInt64) {
         switch item {
         case .input(let input):
-            state.replica.step(input, at: now, wallTime: wallTime, into: &directives)
+            state.replica.step(input, at: now, wallTime: wallTime, into: &state.directives)
         case .messages(let messages):
             for message in messages {
-                state.replica.step(.message(message), at: now, wallTime: wallTime, into: &directives)
+                state.replica.step(.message(message), at: now, wallTime: wallTime, into: &state.directives)
             }
         case .propose, .read, .renewSession, .administer:
             if let input = state.pending.input(for: item) {
-                state.replica.step(input, at: now, wallTime: wallTime, into: &directives)
+                state.replica.step(input, at: now, wallTime: wallTime, into: &state.directives)
             }
         case .status(let reply):
             reply(state.replica.status(at: now))
@@ -217,7 +250,7 @@ final class ReplicaLoop: Sendable {
 
     /// Messages and disk writes go first, because others wait for them. Then the new state is published, and the
     /// answers are sent last. So whoever gets an answer can see the state that it refers to.
-    private func obey(_ directives: inout [ReplicaDirective], _ state: inout LoopState, _ receivers: Receivers) {
+    private func obey(_ directives: inout [ReplicaDirective], _ state: LoopState, _ receivers: Receivers) {
         var batches: [PersistBatch] = []
         var messages: [Message] = []
         for directive in directives {
@@ -295,10 +328,28 @@ final class ReplicaLoop: Sendable {
     }
 }
 
-/// State that only the replica's thread uses.
-struct LoopState {
+/// What a turn of the replica uses. Unchecked: the inbox lets only one thread have a turn at a time.
+final class LoopState: @unchecked Sendable {
     var replica: Replica
     var pending = PendingRequests(
         builder: Lane(Account(Owner(address: ""), .absent, address: ""), route: "results of transactions"))
+    /// Those of a turn that another thread has begun wait here.
+    var directives: [ReplicaDirective] = []
+    /// When the sleeping thread wakes by itself.
+    var wakesAt: Instant = .start
     let wakeups = BatchedWakeups()
+    let receivers: ReplicaLoop.Receivers
+
+    init(replica: Replica, receivers: ReplicaLoop.Receivers) { (self.replica, self.receivers) = (replica, receivers) }
+}
+
+extension LoopItem {
+    /// True if the replica's step takes only microseconds.
+    fileprivate var isLight: Bool {
+        switch self {
+        case .messages(let messages): messages.count <= 8
+        case .read, .renewSession, .input(.persisted): true
+        case .input, .propose, .administer, .status, .stop: false
+        }
+    }
 }
