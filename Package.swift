@@ -133,9 +133,10 @@ let modules: [Module] = [
         path: "Network/GRPC", imports: ["Units", "Threads", "Sockets"],
         products: [nioCore, nioPosix, nioHTTP2, hpack, nioSSL, nioTLS, logging]),
     Module(
-        path: "Program/HealthChecks", imports: ["Units", "Protocol", "Processes", "Sockets", "WebClient", "GRPC"],
+        path: "Program/HealthChecks",
+        imports: ["Units", "Protocol", "Processes", "Sockets", "WebClient", "GRPC", "Threads"],
         products: [nioCore, nioPosix, nioSSL, nioHTTP2, nioTLS, protobuf, logging],
-        testImports: ["Cryptography"], testProducts: [nioHTTP1], optimized: false),
+        testImports: ["Cryptography"], testProducts: [nioHTTP1]),
     Module(
         path: "Access/IdentityProviders",
         imports: [

@@ -168,6 +168,7 @@ private struct Parts: CatalogReader, LocalStateStore, ProcessControlAPI {
 
     func load() -> [StoredRow] { [] }
     func apply(_ changes: [StoredChange]) {}
+    func renew(check id: String, _ renewal: StoredRenewal) {}
 
     func members(wide: Bool) -> [Member] { [] }
     func description(outOfSync: Int) -> AgentDescription { AgentDescription(version: "", revision: "", buildDate: "") }

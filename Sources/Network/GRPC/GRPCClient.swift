@@ -116,7 +116,7 @@ public struct GRPCClient: Sendable {
                     try pipeline.addHandler(stream.attempt(channel))
                 }
             }
-            .connect(host: self.host, port: self.port)
+            .connect(toHost: self.host, port: self.port)
             .whenComplete { result in
                 switch result {
                 // Wait for the next run of the event loop. Only then has the connection sent the HTTP/2 preface.

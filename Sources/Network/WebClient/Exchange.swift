@@ -104,13 +104,7 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
         let url = self.plan.proxy?.url ?? self.plan.url
         switch url.place {
         case .socket(let path): return bootstrap.connect(unixDomainSocketPath: path)
-        case .host(let host, _):
-            let port = url.port
-            // An IP address needs no resolver and no thread for it.
-            if IPAddress(host) != nil, let address = try? SocketAddress(ipAddress: host, port: port) {
-                return bootstrap.connect(to: address)
-            }
-            return bootstrap.connect(host: host, port: port)
+        case .host(let host, _): return bootstrap.connect(toHost: host, port: url.port)
         }
     }
 

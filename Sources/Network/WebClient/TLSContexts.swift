@@ -3,7 +3,7 @@ import Synchronization
 
 /// Shares one NIOSSL context among all clients with equal settings. Each context contains the machine's trusted roots,
 /// which take milliseconds to read and megabytes of memory.
-enum TLSContexts {
+public enum TLSContexts {
     private struct Entry {
         var settings: TLSConfiguration
         weak var context: NIOSSLContext?
@@ -12,7 +12,7 @@ enum TLSContexts {
     private static let known = Mutex<[Int: [Entry]]>([:])
 
     /// Reads files, so do not call it on an event loop.
-    static func context(_ settings: TLSConfiguration) throws -> NIOSSLContext {
+    public static func context(_ settings: TLSConfiguration) throws -> NIOSSLContext {
         var hasher = Hasher()
         settings.bestEffortHash(into: &hasher)
         let key = hasher.finalize()

@@ -69,6 +69,11 @@ public struct WebClient: Sendable {
         }
     }
 
+    /// Reads the files that TLS needs for this URL. Without this, the first request does it.
+    public func prepare(for url: WebURL) {
+        _ = try? self.handshake(url, as: self.settings.serverName, isBehindProxy: false)
+    }
+
     private func exchange(
         _ request: WebRequest, end: NIODeadline?, headEnd: NIODeadline?
     ) async throws -> WebResponse {

@@ -14,7 +14,7 @@ import Units
 
 // Adapters that implement one module's protocols with the types of another.
 
-/// Stores the local agent's rows in `local.db`.
+/// Stores the local agent's rows in `local.db`, and renewals in `local.ttl`.
 final class LocalStore: LocalStateStore {
     private let thread: BlockingThread
     private let box: Box
@@ -22,9 +22,32 @@ final class LocalStore: LocalStateStore {
     /// True if the file had lost rows when it was opened.
     let hasLostRows: Bool
 
-    // Unchecked: only `thread` uses the storage.
+    // Unchecked: only `thread` uses it.
     private final class Box: @unchecked Sendable {
         var storage: AgentStorage?
+        let renewals: RenewalFile
+        private let logger: Logger
+        private var hasWarned: Bool = false
+
+        init(directory: String, _ logger: Logger) {
+            (self.renewals, self.logger) = (RenewalFile(directory: directory), logger)
+        }
+
+        /// The agent works without that file, so a failure only causes a warning, once until the next success.
+        @discardableResult
+        func withRenewals<Value>(_ body: (RenewalFile) throws -> Value) -> Value? {
+            do {
+                let value: Value = try body(self.renewals)
+                self.hasWarned = false
+                return value
+            } catch {
+                if exchange(&self.hasWarned, with: true) { return nil }
+                self.logger.warning(
+                    "can't use \(self.renewals.path): after a crash, TTL checks are critical until their next report",
+                    metadata: ["error": "\(error)"])
+                return nil
+            }
+        }
     }
 
     private init(_ thread: BlockingThread, _ box: Box, _ place: FullDisk, hasLostRows: Bool) {
@@ -37,7 +60,7 @@ final class LocalStore: LocalStateStore {
     /// - Parameter node: the node's name for the error message when the disk is full.
     static func open(directory: String, node: String, _ logger: Logger) async throws -> LocalStore {
         let thread = BlockingThread(name: "serai-local")
-        let box = Box()
+        let box: Box = .init(directory: directory, logger)
         let hasLostRows: Bool = try await thread.run {
             let found: (storage: AgentStorage, hasLostRows: Bool) = try Self.checked(in: directory, logger)
             box.storage = found.storage
@@ -85,9 +108,23 @@ final class LocalStore: LocalStateStore {
         let box = self.box
         return try await self.thread.run {
             guard let storage = box.storage else { throw ClusterError.shuttingDown }
-            return try storage.rows().compactMap { row in
+            var rows: [StoredRow] = try storage.rows().compactMap { row in
                 StoredRow.Kind(rawValue: row.kind).map { StoredRow(kind: $0, id: row.id, bytes: row.bytes) }
             }
+            let places: [Int] = rows.indices.filter { rows[$0].kind == .checkState }
+            let records: [ByteKey: RenewalFile.Record]? = box.withRenewals { try $0.load(places.map { rows[$0].id }) }
+            for place in places {
+                guard let record = records?[ByteKey(rows[place].id)] else { continue }
+                rows[place].renewal = StoredRenewal(from: record.from, until: record.until)
+            }
+            return rows
+        }
+    }
+
+    func renew(check id: String, _ renewal: StoredRenewal) {
+        // If the disk is so slow that the queue is full, the next report or the stop writes the expiry.
+        _ = self.thread.post { [box = self.box] in
+            if box.storage != nil { box.withRenewals { try $0.write((renewal.from, renewal.until), for: id) } }
         }
     }
 
@@ -109,6 +146,7 @@ final class LocalStore: LocalStateStore {
                 if case .diskFull = error { throw place }
                 throw error
             }
+            for case .remove(.checkState, let id) in changes { box.renewals.release(id) }
         }
     }
 }

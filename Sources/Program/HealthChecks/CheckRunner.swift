@@ -2,22 +2,31 @@ import Logging
 import NIOCore
 import NIOPosix
 import Synchronization
+import Threads
 import Units
 
 /// Runs one check in its own task until it is stopped: probe, report, wait for the interval, repeat. A probe never
 /// takes longer than its timeout, and two probes of one check never overlap.
 ///
+/// The timers, the sockets and the task of a check share one event loop. `sink` is called there, too, and an idle actor
+/// runs on the loop of its caller. So a result that changes nothing wakes no other thread.
+///
 /// Reports go to `sink` one after another. The runner waits for each call, so a slow sink delays the check and nothing
 /// piles up. Results that the thresholds hold back are not reported.
 public final class CheckRunner: Sendable {
-    public let plan: CheckPlan
-    public let run: UInt64
+    /// No client's socket is on these loops, so a flood of requests does not delay the probes.
+    private static let loops: any EventLoopGroup = MultiThreadedEventLoopGroup(
+        numberOfThreads: NIOSingletons.groupLoopCountSuggestion)
+
+    private let plan: CheckPlan
+    private let run: UInt64
     private let firstDelay: Nanoseconds
-    private let group: any EventLoopGroup
     private let logger: Logger
     private let sink: @Sendable (CheckReport) async -> Void
     private let state = Mutex(State.new)
     private let pauses: ProbePauses = ProbePauses()
+    /// Nil unless this is a TTL check.
+    private let deadline: TTLDeadline?
 
     private enum State {
         case new
@@ -30,16 +39,19 @@ public final class CheckRunner: Sendable {
     ///   - firstDelay: the time before the first probe. Owners choose a random value in 0 ..< interval, so that the
     ///     checks of a starting agent are spread out.
     public init(
-        plan: CheckPlan, run: UInt64, firstDelay: Nanoseconds,
-        group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
-        logger: Logger, sink: @escaping @Sendable (CheckReport) async -> Void
+        plan: CheckPlan, run: UInt64, firstDelay: Nanoseconds, logger: Logger,
+        sink: @escaping @Sendable (CheckReport) async -> Void
     ) {
         self.plan = plan
         self.run = run
         self.firstDelay = firstDelay
-        self.group = group
         self.logger = logger
         self.sink = sink
+        self.deadline =
+            switch plan.kind {
+            case .ttl(let remaining, let output): TTLDeadline(remaining: remaining, run: run, lastOutput: output)
+            case .probe: nil
+            }
     }
 
     deinit {
@@ -50,27 +62,31 @@ public final class CheckRunner: Sendable {
     public func start() {
         self.state.withLock { state in
             guard case .new = state else { return }
-            let plan = self.plan
-            let run = self.run
-            let delay = self.firstDelay
-            let group = self.group
-            let logger = self.logger
-            let sink = self.sink
-            let pauses: ProbePauses = self.pauses
-            state = .running(
-                Task {
-                    switch plan.kind {
-                    case .ttl(let remaining, let lastOutput):
-                        await CheckRunner.expire(
-                            plan: plan, run: run, remaining: remaining, lastOutput: lastOutput, sink: sink)
-                    case .probe(let probe):
-                        let prober = probe.prober(plan: plan, group: group)
-                        await CheckRunner.poll(
-                            plan: plan, run: run, delay: delay, pauses: pauses, logger: logger, sink: sink, prober)
-                        await prober.close()
+            let loop: any EventLoop = Self.loops.next()
+            let task: Task<Void, Never> = Task {
+                [plan, run, firstDelay, logger, sink, pauses, deadline] in
+                guard case .probe(let probe) = plan.kind else {
+                    return await withTaskExecutorPreference(EventLoopExecutor(loop)) {
+                        if let report = await deadline?.wait(for: plan.id, on: loop) { await sink(report) }
                     }
-                })
+                }
+                let prober: any Prober = probe.prober(plan: plan, group: loop)
+                await withTaskExecutorPreference(EventLoopExecutor(loop)) {
+                    guard await pauses.wait(firstDelay, on: loop) else { return }
+                    await CheckRunner.poll(
+                        plan: plan, run: run, pauses: pauses, on: loop, logger: logger, sink: sink, prober)
+                }
+                await prober.close()
+            }
+            state = .running(task)
         }
+    }
+
+    /// Lets a TTL check go on with the time and the output of `plan`.
+    /// - Returns: false if this runner can't do that. The plan then needs a new one.
+    public func renew(as plan: CheckPlan, run: UInt64) -> Bool {
+        guard case .ttl(let remaining, let output) = plan.kind else { return false }
+        return self.deadline?.extend(remaining: remaining, run: run, lastOutput: output) ?? false
     }
 
     /// Probes now, and for some seconds more often than the interval says, until a probe succeeds. The thresholds still apply.
@@ -86,25 +102,13 @@ public final class CheckRunner: Sendable {
         task?.cancel()
     }
 
-    private static func expire(
-        plan: CheckPlan, run: UInt64, remaining: Nanoseconds, lastOutput: String,
-        sink: @Sendable (CheckReport) async -> Void
-    ) async {
-        guard await CheckRunner.sleep(remaining) else { return }
-        let output =
-            lastOutput.isEmpty
-            ? "TTL expired" : "TTL expired (last output before timeout follows): \(lastOutput)"
-        await sink(CheckReport(id: plan.id, run: run, status: .critical, output: output))
-    }
-
     private static func poll(
-        plan: CheckPlan, run: UInt64, delay: Nanoseconds, pauses: ProbePauses, logger: Logger,
+        plan: CheckPlan, run: UInt64, pauses: ProbePauses, on loop: any EventLoop, logger: Logger,
         sink: @Sendable (CheckReport) async -> Void, _ prober: any Prober
     ) async {
         var machine = CheckStatusMachine(
             successBeforePassing: plan.successBeforePassing, failuresBeforeWarning: plan.failuresBeforeWarning,
             failuresBeforeCritical: plan.failuresBeforeCritical)
-        guard await pauses.wait(delay) else { return }
         while !Task.isCancelled {
             let result = await prober.probe()
             if Task.isCancelled { return }
@@ -116,17 +120,7 @@ public final class CheckRunner: Sendable {
                     "the check's status does not change yet, because too few results in a row are equal",
                     metadata: ["check": "\(plan.id)", "result": "\(result.status.rawValue)"])
             }
-            guard await pauses.wait(plan.interval) else { return }
-        }
-    }
-
-    /// Returns false when the task was cancelled meanwhile.
-    static func sleep(_ duration: Nanoseconds) async -> Bool {
-        do {
-            try await Task.sleep(nanoseconds: min(duration.rawValue, UInt64(Int64.max)))
-            return true
-        } catch {
-            return false
+            guard await pauses.wait(plan.interval, on: loop) else { return }
         }
     }
 }
@@ -136,12 +130,12 @@ struct ProbeTimedOut: Error {}
 
 /// Runs `operation` for at most `timeout`. After that, it is cancelled, and its result is ignored.
 func withProbeDeadline<Value: Sendable>(
-    _ timeout: Nanoseconds, _ operation: @escaping @Sendable () async throws -> Value
+    _ timeout: Nanoseconds, on loops: any EventLoopGroup, _ operation: @escaping @Sendable () async throws -> Value
 ) async throws -> Value {
     try await withThrowingTaskGroup(of: Value.self) { group in
         group.addTask { try await operation() }
         group.addTask {
-            try await Task.sleep(nanoseconds: min(timeout.rawValue, UInt64(Int64.max)))
+            try await loops.any().scheduleTask(in: timeout.timeAmount) {}.wait()
             throw ProbeTimedOut()
         }
         defer { group.cancelAll() }

@@ -32,6 +32,7 @@ public struct DockerProbe: Probe, Equatable {
 struct DockerProber: Prober {
     private let target: DockerProbe
     private let plan: CheckPlan
+    private let group: any EventLoopGroup
     private let client: WebClient
     /// The URL up to the path; nil when the engine's address is neither a Unix socket nor TCP.
     private let base: String?
@@ -78,6 +79,7 @@ struct DockerProber: Prober {
     init(probe: DockerProbe, plan: CheckPlan, group: any EventLoopGroup) {
         self.target = probe
         self.plan = plan
+        self.group = group
         self.base = DockerProber.base(of: probe.engine)
         var settings = WebClient.Settings()
         settings.connectTimeout = plan.timeout.timeAmount
@@ -86,7 +88,7 @@ struct DockerProber: Prober {
 
     func probe() async -> ProbeResult {
         do {
-            return try await withProbeDeadline(self.plan.timeout) { try await self.run() }
+            return try await withProbeDeadline(self.plan.timeout, on: self.group) { try await self.run() }
         } catch is ProbeTimedOut {
             return ProbeResult(status: .critical, output: ScriptProber.timedOut(self.plan))
         } catch let error as Refused {

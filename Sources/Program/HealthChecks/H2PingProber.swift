@@ -1,6 +1,7 @@
 import NIOCore
 import NIOHTTP2
 import NIOPosix
+import Sockets
 import Synchronization
 import Units
 
@@ -40,7 +41,7 @@ struct H2PingProber: Prober {
         let connecting = "Failed to dial to \(self.target.address.text): "
         let connected = Flag()
         do {
-            return try await withProbeDeadline(self.plan.timeout) {
+            return try await withProbeDeadline(self.plan.timeout, on: self.group) {
                 let secured = self.group.next().makePromise(of: Void.self)
                 let acknowledged = self.group.next().makePromise(of: Void.self)
                 do {
@@ -77,7 +78,7 @@ struct H2PingProber: Prober {
                     try pipeline.addHandler(PingSender(promise: acknowledged))
                 }
             }
-            .connect(host: self.target.address.host, port: self.target.address.port).get()
+            .connect(toHost: self.target.address.host, port: self.target.address.port).get()
         if client == nil { secured.succeed() }
         return channel
     }

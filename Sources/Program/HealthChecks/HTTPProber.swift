@@ -87,6 +87,7 @@ struct HTTPProber: Prober {
             request.timeout = plan.timeout.timeAmount
             return request
         }
+        if case .success(let request) = self.request { self.client.prepare(for: request.url) }
     }
 
     func probe() async -> ProbeResult {

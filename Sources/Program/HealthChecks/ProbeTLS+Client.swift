@@ -2,6 +2,7 @@ import NIOCore
 import NIOSSL
 import NIOTLS
 import Sockets
+import WebClient
 
 extension ProbeTLS {
     /// The client side of TLS. A prober creates it once, because reading the machine's trusted roots takes milliseconds.
@@ -36,7 +37,7 @@ extension ProbeTLS {
             configuration.certificateVerification = .noHostnameVerification
         }
         let isAddress = (try? SocketAddress(ipAddress: name, port: 0)) != nil
-        return Client(context: try NIOSSLContext(configuration: configuration), serverName: isAddress ? nil : name)
+        return Client(context: try TLSContexts.context(configuration), serverName: isAddress ? nil : name)
     }
 }
 

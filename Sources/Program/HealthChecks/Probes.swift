@@ -9,6 +9,7 @@ public protocol Probe: Sendable {
     var mayUseTLS: Bool { get }
     /// The time limit of one probe if the definition has none.
     var defaultTimeout: Nanoseconds { get }
+    /// This may read files. The probes must not block, because they run on an event loop.
     func prober(plan: CheckPlan, group: any EventLoopGroup) -> any Prober
 }
 

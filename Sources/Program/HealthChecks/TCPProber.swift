@@ -47,7 +47,7 @@ struct TCPProber: Prober {
 
     func probe() async -> ProbeResult {
         do {
-            try await withProbeDeadline(self.plan.timeout) { try await self.connect() }
+            try await withProbeDeadline(self.plan.timeout, on: self.group) { try await self.connect() }
             let title = self.tls == nil ? "TCP" : "TCP+TLS"
             return ProbeResult(status: .passing, output: "\(title) connect \(self.target.target): Success")
         } catch {
@@ -66,7 +66,7 @@ struct TCPProber: Prober {
                 .channelInitializer { channel in
                     channel.eventLoop.makeCompletedFuture { try client?.secure(channel, promise: secured) }
                 }
-                .connect(host: self.target.address.host, port: self.target.address.port).get()
+                .connect(toHost: self.target.address.host, port: self.target.address.port).get()
             if channel.hasReachedItself {
                 channel.close(promise: nil)
                 throw IOError(errnoCode: ECONNREFUSED, reason: "connect")

@@ -33,7 +33,7 @@ struct UDPProber: Prober {
 
     func probe() async -> ProbeResult {
         do {
-            try await withProbeDeadline(self.plan.timeout) { try await self.ask() }
+            try await withProbeDeadline(self.plan.timeout, on: self.group) { try await self.ask() }
         } catch is ProbeTimedOut {
             // There was no rejection.
         } catch {

@@ -124,6 +124,7 @@ public actor LocalAgent: LocalAgentAPI {
         for directive in directives {
             switch directive {
             case .store(let changes): self.writing = Task { await self.write(changes) }
+            case .renew(let id, let renewal): self.store.renew(check: id, renewal)
             case .readCatalog: self.exchange = Task { await self.readCatalog() }
             case .propose(let command, let token): self.exchange = Task { await self.propose(command, token) }
             case .report(let outputs): self.reporting = Task { await self.report(outputs) }
@@ -192,6 +193,7 @@ public actor LocalAgent: LocalAgentAPI {
         let runner: any RunningCheck
         switch task {
         case .probe(let written, let delay):
+            if (self.runners[ByteKey(id)] as? CheckRunner)?.renew(as: written, run: run) == true { return }
             let plan: CheckPlan = self.exposedChecks?.reroute(written) ?? written
             runner = CheckRunner(plan: plan, run: run, firstDelay: delay, logger: self.logger, sink: sink)
         case .follow(let definition): runner = self.follower(of: definition, check: id, run: run, sink)

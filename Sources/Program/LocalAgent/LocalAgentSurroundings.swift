@@ -77,12 +77,23 @@ public struct StoredRow: Sendable, Equatable {
     public var kind: Kind
     public var id: String
     public var bytes: [UInt8]
+    /// For a TTL check's report: the last renewal that the store has for this id.
+    public var renewal: StoredRenewal?
 
     public init(kind: Kind, id: String, bytes: [UInt8]) {
         self.kind = kind
         self.id = id
         self.bytes = bytes
     }
+}
+
+/// A report that has changed only the expiry of a TTL check. The times are in nanoseconds since 1970.
+public struct StoredRenewal: Sendable, Equatable {
+    /// The expiry in the stored report. The renewal means nothing for another report.
+    public var from: UInt64
+    public var until: UInt64
+
+    public init(from: UInt64, until: UInt64) { (self.from, self.until) = (from, until) }
 }
 
 public enum StoredChange: Sendable, Equatable {
@@ -96,4 +107,6 @@ public protocol LocalStateStore: Sendable {
     func load() async throws -> [StoredRow]
     /// Applies all changes in order, or none. They are durable when the call returns.
     func apply(_ changes: [StoredChange]) async throws
+    /// Returns at once. The renewal outlives the process, but a power cut may lose it.
+    func renew(check id: String, _ renewal: StoredRenewal)
 }

@@ -37,6 +37,25 @@ import Units
         try await server.close()
     }
 
+    @Test func aRenewedTTLExpiresLaterWithTheNewRunAndOutput() async {
+        func plan(_ time: Nanoseconds, _ output: String) -> CheckPlan {
+            CheckPlan(id: "ttl", kind: .ttl(remaining: time, lastOutput: output))
+        }
+        let (reports, began) = (Reports(), ContinuousClock.now)
+        let runner = CheckRunner(plan: plan(.milliseconds(200), ""), run: 1, firstDelay: .zero, logger: quietLogger()) {
+            reports.receive($0)
+        }
+        #expect(runner.renew(as: plan(.seconds(1), "hi"), run: 2))
+        runner.start()
+        let output = "TTL expired (last output before timeout follows): hi"
+        #expect(await reports.next(1) == [CheckReport(id: "ttl", run: 2, status: .critical, output: output)])
+        #expect(began.duration(to: .now) >= .seconds(1))
+        #expect(!runner.renew(as: plan(.seconds(1), ""), run: 3))
+        let long = CheckRunner(plan: plan(.seconds(3600), ""), run: 1, firstDelay: .zero, logger: quietLogger()) { _ in
+        }
+        #expect(!long.renew(as: plan(.seconds(1), ""), run: 2))
+    }
+
     @Test func anAnswerOf429IsAWarningAndOf500Critical() async throws {
         let server = try await TestWebServer()
         let busy = await reports(self.http(HTTPProbe(url: server.url("/busy"))))

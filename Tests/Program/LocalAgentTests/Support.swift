@@ -195,6 +195,13 @@ final class MemoryStore: LocalStateStore {
 
     func load() async throws -> [StoredRow] { self.rows }
 
+    func renew(check id: String, _ renewal: StoredRenewal) {
+        self.state.withLock { state in
+            guard let place = state.rows.firstIndex(where: { $0.kind == .checkState && $0.id == id }) else { return }
+            state.rows[place].renewal = renewal
+        }
+    }
+
     func apply(_ changes: [StoredChange]) async throws {
         // Let other tasks run, as during a real write.
         await Task.yield()

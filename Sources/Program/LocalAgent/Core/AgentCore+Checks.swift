@@ -40,7 +40,7 @@ extension AgentCore {
     public mutating func checked(_ report: CheckReport, at now: Instant) -> [AgentDirective] {
         let key = ByteKey(report.id)
         guard self.isRunning, let check = self.rows.checks[key], check.run == report.run else { return [] }
-        self.rows.checks[key]?.awaitsResult = false
+        if check.awaitsResult { self.rows.checks[key]?.awaitsResult = false }
         let limit = check.definition.isTTL ? Int.max : check.definition.outputLimit(self.settings) + 1024
         self.record(report.status, output: OutputTail.shorten(report.output, limit: limit), for: key, at: now)
         return self.settle(at: now)

@@ -4,6 +4,9 @@ import Protocol
 import Units
 
 extension AgentCore {
+    /// The report of a TTL check in its row, and the same with its renewal.
+    private typealias Reports = (stored: StoredCheckState, last: StoredCheckState)
+
     /// Starts the agent with the registrations from its disk. Checks are critical until the catalog is read, which gives them
     /// their last status (see `adoptStatuses`), or until their first result. A TTL check whose last report is still valid keeps
     /// its status for the rest of its time.
@@ -22,8 +25,13 @@ extension AgentCore {
         if !rows.isEmpty { self.sync.lateWritesEnd = now + self.settings.lateWriteLimit }
         // Without an interval, each output is written to the catalog.
         if self.settings.checkUpdateInterval > .zero { self.outputs.nextRound = now + self.settings.outputInterval }
-        var reports: [ByteKey: StoredCheckState] = [:]
-        for row in rows where row.kind == .checkState { reports[ByteKey(row.id)] = self.read(row) }
+        var reports: [ByteKey: Reports] = [:]
+        for row in rows where row.kind == .checkState {
+            guard let stored: StoredCheckState = self.read(row) else { continue }
+            var last: StoredCheckState = stored
+            if let renewal = row.renewal, renewal.from == stored.expiresAt { last.expiresAt = renewal.until }
+            reports[ByteKey(row.id)] = (stored, last)
+        }
         self.restoreServices(rows)
         self.restoreChecks(rows, reports, wallTime: wallTime, at: now)
         self.restoreRemovals(rows, at: now)
@@ -43,7 +51,7 @@ extension AgentCore {
     }
 
     private mutating func restoreChecks(
-        _ rows: [StoredRow], _ reports: [ByteKey: StoredCheckState], wallTime: UInt64, at now: Instant
+        _ rows: [StoredRow], _ reports: [ByteKey: Reports], wallTime: UInt64, at now: Instant
     ) {
         for row in AgentCore.sorted(rows, .check) {
             guard let stored: StoredCheck = self.read(row) else { continue }
@@ -56,7 +64,8 @@ extension AgentCore {
             self.putCheck(definition, configured: stored.configured)
             let key = ByteKey(row.id)
             guard var check = self.rows.checks[key] else { continue }
-            self.restoreStatus(of: &check, reports[key], wallTime: wallTime, at: now)
+            self.restoreStatus(of: &check, reports[key]?.last, wallTime: wallTime, at: now)
+            if check.report != nil { check.storedReport = reports[key]?.stored }
             self.rows.checks[key] = check
         }
     }

@@ -41,7 +41,7 @@ extension AgentCore {
         var requests: [(request: Request, changes: [RowChange])] = []
         /// Removals that are done in the catalog. Their rows are deleted from the disk.
         var finishedRemovals: [RowKey] = []
-        var hasReports = false
+        var reports: [(key: ByteKey, report: StoredCheckState)] = []
         var hasOrphans = false
     }
 
@@ -135,11 +135,18 @@ extension AgentCore {
         let keys = self.writes.reports.sorted()
         self.writes.reports = []
         for key in keys {
-            guard let report = self.rows.checks[key]?.report else { continue }
+            guard let check = self.rows.checks[key], let report = check.report else { continue }
+            if self.isRunning, let stored = check.storedReport,
+                (stored.status, stored.output) == (report.status, report.output)
+            {
+                let renewal: StoredRenewal = StoredRenewal(from: stored.expiresAt, until: report.expiresAt)
+                self.directives.append(.renew(id: key.description, renewal))
+                continue
+            }
             do {
                 let bytes = try StoredCoding.encode(report)
                 transaction.stored.append(.put(StoredRow(kind: .checkState, id: key.description, bytes: bytes)))
-                transaction.hasReports = true
+                transaction.reports.append((key, report))
             } catch {
                 self.trace(.notWritten(.reports, reason: "\(error)"))
             }
@@ -199,6 +206,7 @@ extension AgentCore {
         // If the disk still has a finished removal, the next start sends it to the catalog again.
         for key in transaction.finishedRemovals { self.forgetRemoval(key) }
         if transaction.hasOrphans { self.answer(self.writes.starter) }
+        for (key, report) in transaction.reports { self.rows.checks[key]?.storedReport = failure == nil ? report : nil }
         if let failure { return self.refuse(transaction, failure) }
         let changes = transaction.requests.flatMap(\.changes)
         if !changes.isEmpty {
@@ -222,7 +230,7 @@ extension AgentCore {
 
     private mutating func refuse(_ transaction: Transaction, _ failure: String) {
         if !transaction.finishedRemovals.isEmpty { self.trace(.notWritten(.finishedRemovals, reason: failure)) }
-        if transaction.hasReports { self.trace(.notWritten(.reports, reason: failure)) }
+        if !transaction.reports.isEmpty { self.trace(.notWritten(.reports, reason: failure)) }
         if transaction.hasOrphans { self.trace(.notWritten(.rowsWithoutOwner, reason: failure)) }
         for (request, _) in transaction.requests {
             if case .removeOverdueService = request.what { self.trace(.overdueServiceStays(reason: failure)) }

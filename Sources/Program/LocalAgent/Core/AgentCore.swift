@@ -113,6 +113,8 @@ public struct AgentCore: Sendable {
             self.rows.checks[id]?.hasRunner = false
             self.directives.append(.stopCheck(id: check.row.id))
         }
+        // Renewals are not synced, and older versions don't read them.
+        for (id, check) in self.rows.checks where check.report != check.storedReport { self.writes.reports.insert(id) }
         self.refuseAllConfirmations()
         return self.settle(at: now)
     }

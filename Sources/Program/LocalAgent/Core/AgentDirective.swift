@@ -8,6 +8,8 @@ import Units
 public enum AgentDirective: Sendable {
     /// Write these changes to the agent's disk in order, either all or none. Then call `stored`.
     case store([StoredChange])
+    /// Note the new expiry of a TTL check beside its stored report. It needs no disk sync, and has no result.
+    case renew(id: String, StoredRenewal)
     /// Read this node's rows in the catalog. Then call `catalogRead` or `catalogNotRead`.
     case readCatalog
     /// Write this command to the catalog. Then call `proposed`.

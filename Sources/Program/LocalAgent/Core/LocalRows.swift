@@ -73,6 +73,8 @@ struct LocalCheck: Sendable {
     var outputDueAt: Instant?
     /// The last report of a TTL check, with its expiry.
     var report: StoredCheckState?
+    /// The report that is durable on the disk. Nil if that is not known.
+    var storedReport: StoredCheckState?
     /// The version of `mark` that contains the current status for the first time.
     var statusVersion: UInt64 = 0
 

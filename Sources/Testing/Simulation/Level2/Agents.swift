@@ -143,7 +143,8 @@ final class Agents: @unchecked Sendable {
         case .answer(let token, let error):
             self.world.record(.response, peer: agent, token, error == nil ? 1 : 0, note: "agent")
             self.complain(self.agents[agent].answered(token, error, at: self.world.now))
-        case .startCheck, .stopCheck, .publish, .trace: break
+        // A crash here is a power cut, which may lose renewals.
+        case .renew, .startCheck, .stopCheck, .publish, .trace: break
         }
     }
 

@@ -85,6 +85,7 @@ struct AgentFixture {
     private struct Surroundings: LocalStateStore, ProcessControlAPI {
         func load() async throws -> [StoredRow] { [] }
         func apply(_ changes: [StoredChange]) async throws {}
+        func renew(check id: String, _ renewal: StoredRenewal) {}
         func members(wide: Bool) async -> [Member] { [] }
         func description(outOfSync: Int) async -> AgentDescription {
             AgentDescription(version: "", revision: "", buildDate: "")

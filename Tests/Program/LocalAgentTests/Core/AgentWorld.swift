@@ -107,6 +107,11 @@ struct AgentWorld {
             let delay = Nanoseconds.milliseconds(UInt64.random(in: 0...30, using: &self.random))
             switch directive {
             case .store(let changes): self.ask(.store(changes), after: delay)
+            case .renew(let id, let renewal):
+                guard let place = self.disk.firstIndex(where: { $0.kind == .checkState && $0.id == id }) else {
+                    return self.problems.append("\(id) is renewed without a stored report")
+                }
+                self.disk[place].renewal = renewal
             case .readCatalog: self.ask(.read, after: delay)
             case .propose(let command, _):
                 // The servers may have no leader for a while.

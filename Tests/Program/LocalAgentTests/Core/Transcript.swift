@@ -93,6 +93,7 @@ extension AgentDirective {
     var text: String? {
         switch self {
         case .store(let changes): "store " + changes.map(\.text).joined(separator: " ")
+        case .renew(let id, _): "renew \(id)"
         case .readCatalog: "read"
         case .propose(let command, _): "propose " + command.text
         case .report(let outputs): (["report"] + outputs.map { "\($0.check)=\($0.output)" }).joined(separator: " ")

@@ -110,7 +110,7 @@ import Units
         #expect(agent.proposed() == ["answer 2"])
         // An unchanged status is confirmed at once.
         #expect(agent.update("c", "passing", token: 3) == ["start c", "answer 3"])
-        #expect(agent.stored() == ["store +check_state:c"])
+        #expect(agent.stored() == ["renew c"])
         #expect(agent.update("c", "dead", token: 4) == ["refuse 4: Invalid check status: 'dead'"])
         #expect(agent.update("x", "passing", token: 5) == ["refuse 5: x"])
     }
