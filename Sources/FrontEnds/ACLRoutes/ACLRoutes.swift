@@ -21,7 +21,7 @@ public struct ACLRoutes {
         [
             Route(.put, "/v1/acl/bootstrap", AccessHandlers.bootstrap, of: .acl, needs: .free),
             Route(.get, "/v1/acl/replication", AccessHandlers.replication, of: .acl, needs: .free),
-            Route(.get, "/v1/acl/token/self", AccessTokenHandlers.own, of: .acl, needs: .free),
+            Route(.get, "/v1/acl/token/self", AccessTokenHandlers.own, of: .acl, needs: .free, traits: .small),
             Route(
                 .post, "/v1/internal/acl/explain", AccessHandlers.explain, of: .acl, needs: .byContent,
                 audit: .internalCall

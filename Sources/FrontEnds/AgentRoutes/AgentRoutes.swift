@@ -38,7 +38,7 @@ public struct AgentRoutes {
             Route(.get, "/v1/agent/version", self.node.version, of: .agent, needs: .free, answeredBy: .thisNode),
             Route(
                 .get, "/v1/agent/members", self.node.members, of: .agent, needs: .byContent, lists: .all(.node),
-                answeredBy: .serverOfAgent),
+                answeredBy: .serverOfAgent, traits: .sharesCalls),
             Route(
                 .get, "/v1/agent/metrics", self.metrics.metrics, of: .agent, needs: .here(.read, .agent),
                 answeredBy: .thisNode),
@@ -117,16 +117,16 @@ public struct AgentRoutes {
                 answeredBy: .thisNode),
             Route(
                 .put, "/v1/agent/check/pass/*", self.checks.pass, of: .agent, needs: .byContent,
-                answeredBy: .thisNode, audit: .routine),
+                answeredBy: .thisNode, audit: .routine, traits: .small),
             Route(
                 .put, "/v1/agent/check/warn/*", self.checks.warn, of: .agent, needs: .byContent,
-                answeredBy: .thisNode, audit: .routine),
+                answeredBy: .thisNode, audit: .routine, traits: .small),
             Route(
                 .put, "/v1/agent/check/fail/*", self.checks.fail, of: .agent, needs: .byContent,
-                answeredBy: .thisNode, audit: .routine),
+                answeredBy: .thisNode, audit: .routine, traits: .small),
             Route(
                 .put, "/v1/agent/check/update/*", self.checks.update, of: .agent, needs: .byContent,
-                answeredBy: .thisNode, audit: .routine),
+                answeredBy: .thisNode, audit: .routine, traits: .small),
         ]
     }
 
@@ -136,7 +136,7 @@ public struct AgentRoutes {
                 .put, "/v1/event/fire/*", self.events.fire, of: .event, needs: .named(.write, .event), retry: .numbered),
             Route(
                 .get, NodePath.events, self.events.everywhere, of: .event, needs: .byContent, lists: .events,
-                audit: .internalCall, traits: .repeatsBodies),
+                audit: .internalCall, traits: [.repeatsBodies, .sharesCalls]),
             Route(
                 .get, "/v1/event/list", self.events.list, of: .event, needs: .byContent, lists: .events,
                 answeredBy: .thisNode),

@@ -43,6 +43,7 @@ public final class HTTPAPI: Sendable {
     let answerCache: AnswerCache
     let receivedBodies: ReceivedBodies
     let heldAnswers: HeldAnswers = HeldAnswers()
+    let sharedReads: SharedReads = .init()
     let clients: ClientConnections
     let exposedTokens = Mutex(ExposedTokens())
     public let accounts: Accounts

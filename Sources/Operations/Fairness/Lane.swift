@@ -26,10 +26,16 @@ public final class Lane: TaskExecutor {
     }
 
     public func enqueue(_ job: consuming ExecutorJob) {
+        let isTask: Bool = job.kind == .task
+        self.add(UnownedJob(job), isTask: isTask, of: nil)
+    }
+
+    /// - Parameter stay: the executor that the job's task prefers, if that is not this lane.
+    func add(_ job: UnownedJob, isTask: Bool, of stay: LoopStay?) {
         // An idle actor is started on the executor of the task that calls it. In this queue, it would keep all its other
         // callers waiting.
-        if job.kind == .task {
-            self.pool.add(UnownedJob(job), to: self)
+        if isTask {
+            self.pool.add(job, of: stay, to: self)
         } else {
             globalConcurrentExecutor.enqueue(job)
         }

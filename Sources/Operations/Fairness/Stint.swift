@@ -54,6 +54,13 @@ public struct Stint: Sendable {
         min(20 * min(max(elapsed - used, 0), used), 1)
     }
 
+    /// The CPU time of `work`, in seconds.
+    static func timeOf(_ work: () -> Void) -> Double {
+        let before: Double = Self.timeOfThread()
+        work()
+        return Self.timeOfThread() - before
+    }
+
     /// In seconds. A wall clock would charge a caller for the time in which other processes run.
     private static func timeOfThread() -> Double {
         var time: timespec = .init()

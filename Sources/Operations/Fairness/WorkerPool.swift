@@ -14,7 +14,7 @@ public final class WorkerPool: Sendable {
 
     /// The pool's part of a lane. Unchecked: it is used only under the pool's lock.
     final class Queue: @unchecked Sendable {
-        fileprivate var jobs: Deque<(job: UnownedJob, since: Instant)> = []
+        fileprivate var jobs: Deque<(job: UnownedJob, stay: LoopStay?, since: Instant)> = []
         fileprivate var running: Int = 0
         /// True while the lane is in a list of the pool or of its group.
         fileprivate var isListed: Bool = false
@@ -33,6 +33,7 @@ public final class WorkerPool: Sendable {
     private struct Turn: Sendable {
         let lane: Lane
         let job: UnownedJob
+        let stay: LoopStay?
         let isHeavy: Bool
     }
 
@@ -61,10 +62,10 @@ public final class WorkerPool: Sendable {
     /// Threads start when they are needed, and never end.
     public init(processors: Int) { self.threadsOfLane = max(processors - 1, 1) }
 
-    func add(_ job: UnownedJob, to lane: Lane) {
+    func add(_ job: UnownedJob, of stay: LoopStay?, to lane: Lane) {
         let now: Instant = SystemClock.now()
         let started: (Turn, Inbox<Turn>?)? = self.state.withLock { state in
-            lane.queue.jobs.append((job, now))
+            lane.queue.jobs.append((job, stay, now))
             lane.backlog.store(lane.queue.jobs.count, ordering: .relaxed)
             self.list(lane, &state, now)
             return self.next(&state, now).map { ($0, state.idle.popLast()) }
@@ -87,7 +88,7 @@ public final class WorkerPool: Sendable {
                 group.stalled.append(lane)
                 continue
             }
-            let (job, since): (UnownedJob, Instant) = lane.queue.jobs.removeFirst()
+            let (job, stay, since): (UnownedJob, LoopStay?, Instant) = lane.queue.jobs.removeFirst()
             lane.backlog.store(lane.queue.jobs.count, ordering: .relaxed)
             lane.delay.store(now.since(since).rawValue, ordering: .relaxed)
             // A limit that refuses requests says more than this delay.
@@ -100,7 +101,7 @@ public final class WorkerPool: Sendable {
             state.running += 1
             if isHeavy { state.runningHeavy += 1 }
             self.list(lane, &state, now)
-            return Turn(lane: lane, job: job, isHeavy: isHeavy)
+            return Turn(lane: lane, job: job, stay: stay, isHeavy: isHeavy)
         }
         return nil
     }
@@ -147,7 +148,7 @@ public final class WorkerPool: Sendable {
             var held: Double = 0
             while let turn = next {
                 let seconds: Double = stint.run(in: turn.lane) {
-                    batch.run(turn.job, on: turn.lane.asUnownedTaskExecutor())
+                    batch.run(turn.job, on: turn.stay?.asUnownedTaskExecutor() ?? turn.lane.asUnownedTaskExecutor())
                 }
                 next = self.finish(turn, seconds: seconds, inbox)
                 held += seconds

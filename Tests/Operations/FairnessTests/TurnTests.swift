@@ -57,6 +57,26 @@ private func threadName() -> String {
         await jobs.end()
     }
 
+    @Test func aSmallRequestStaysOnItsLoopUntilItsCallerHasUsedTheBudget() async throws {
+        let (group, pool) = (MultiThreadedEventLoopGroup(numberOfThreads: 1), WorkerPool(processors: 2))
+        let (loop, lane) = (group.next(), Lane(account("a"), route: "", pool: pool))
+        let stay = try #require(LoopStay(lane, on: loop))
+        let places = await Task(executorPreference: stay) {
+            let first = loop.inEventLoop
+            // The budget returns in ten times as long, so a busy machine does not matter.
+            var time = timespec()
+            clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+            let end = time.tv_sec + 2
+            while time.tv_sec < end { clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time) }
+            await Task.yield()
+            return [first, threadName() == "serai-worker"]
+        }.value
+        #expect(places == [true, true])
+        #expect(LoopStay(lane, on: loop) == nil)
+        #expect(LoopStay(Lane(account("b"), route: "", pool: pool), on: loop) != nil)
+        try await group.shutdownGracefully()
+    }
+
     @Test func aCostlyRouteDoesNotHoldUpTheOtherRoutesOfItsAccount() async {
         let (pool, jobs, caller) = (WorkerPool(processors: 2), LongJobs(), account("a"))
         jobs.start(on: Lane(caller, route: "costly", pool: pool))

@@ -20,13 +20,18 @@ public enum FrequentRoutes {
     ]
 
     private static let sessions: [Route] = [
-        Route(.put, "/v1/session/create", SessionHandlers.create, of: .session, needs: .byContent, retry: .numbered),
         Route(
-            .put, "/v1/session/destroy/*", SessionHandlers.destroy, of: .session, needs: .byContent, retry: .numbered),
+            .put, "/v1/session/create", SessionHandlers.create, of: .session, needs: .byContent, retry: .numbered,
+            traits: .small),
+        Route(
+            .put, "/v1/session/destroy/*", SessionHandlers.destroy, of: .session, needs: .byContent, retry: .numbered,
+            traits: .small),
         Route(
             .put, "/v1/session/renew/*", SessionHandlers.renew, of: .session, needs: .byContent, audit: .routine,
-            retry: .numbered),
-        Route(.get, "/v1/session/info/*", SessionHandlers.info, of: .session, needs: .byContent, lists: .ofSession),
+            retry: .numbered, traits: .small),
+        Route(
+            .get, "/v1/session/info/*", SessionHandlers.info, of: .session, needs: .byContent, lists: .ofSession,
+            traits: .small),
         Route(
             .get, "/v1/session/node/*", SessionHandlers.onNode, of: .session, needs: .byContent,
             lists: .named(.session), stream: .sessions),
@@ -36,8 +41,8 @@ public enum FrequentRoutes {
     ]
 
     private static let catalog: [Route] = [
-        Route(.get, "/v1/status/leader", StatusHandlers.leader, of: .status, needs: .free),
-        Route(.get, "/v1/status/peers", StatusHandlers.peers, of: .status, needs: .free),
+        Route(.get, "/v1/status/leader", StatusHandlers.leader, of: .status, needs: .free, traits: .small),
+        Route(.get, "/v1/status/peers", StatusHandlers.peers, of: .status, needs: .free, traits: .small),
         Route(
             .put, "/v1/catalog/register", CatalogHandlers.register, of: .node, needs: .byContent, retry: .numbered,
             traits: .datacenterInBody),

@@ -1,6 +1,7 @@
 import ClusterAPI
 import Fairness
 import NIOCore
+import NIOPosix
 import Synchronization
 import Threads
 import Units
@@ -16,11 +17,34 @@ extension HTTPAPI {
         to request: APIRequest, _ encode: @Sendable (APIResponse) async -> Encoded
     ) async -> Encoded {
         if request.lane.isFull { return await encode(self.refusal(of: request.lane, by: .processor).response) }
-        return await withTaskExecutorPreference(self.executor(for: request)) {
+        return await withTaskExecutorPreference(self.stay(of: request) ?? self.executor(for: request)) {
             do throws(APIError) { try self.checkStillWanted(request) } catch { return await encode(error.response) }
             return await encode(self.reserving(await self.respond(to: request), of: request))
         }
     }
+
+    /// Nil unless the request is small, and is on an event loop. A new token is not small, because its policies must be compiled.
+    func stay(of request: APIRequest) -> (any TaskExecutor)? {
+        guard let route = request.route, self.isSmall(request, route), self.surroundings.executor == nil,
+            let loop = MultiThreadedEventLoopGroup.currentEventLoop, self.callers.known(request.token) != nil,
+            RequestPlan(self.facts(of: request, route)) == .handler
+        else { return nil }
+        return LoopStay(request.lane, on: loop)
+    }
+
+    /// A list that must be written again moves to the lane by itself. An agent's list is never compressed.
+    private func isSmall(_ request: APIRequest, _ route: Route) -> Bool {
+        if request.body.readableBytes > 4096 { return false }
+        guard route.traits.contains(.small) else {
+            return request.isFromAgent && !request.query.has("index") && self.isCached(request)
+        }
+        return request.query.parameters.allSatisfy { Self.smallParameters.contains($0.name) }
+    }
+
+    /// These parameters add no work.
+    private static let smallParameters: [String] = [
+        "token", "dc", "stale", "consistent", "pretty", "note", "ns", "partition",
+    ]
 
     /// Call this after a wait for a turn, while the request has changed nothing.
     func checkStillWanted(_ request: APIRequest) throws(APIError) {

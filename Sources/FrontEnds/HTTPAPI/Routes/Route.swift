@@ -88,6 +88,10 @@ public final class Route: Sendable {
         public static var datacenterInBody: Traits { Traits(rawValue: 1 << 9) }
         /// It reads the catalog, and with `?peer` what that peer exports.
         public static var acceptsPeer: Traits { Traits(rawValue: 1 << 10) }
+        /// The handler's work is bounded by the request and by one row. So the request may stay on its event loop.
+        public static var small: Traits { Traits(rawValue: 1 << 11) }
+        /// All clients of a node ask for the same list, so a client agent joins their calls: see `SharedReads`.
+        public static var sharesCalls: Traits { Traits(rawValue: 1 << 12) }
         /// A secondary datacenter lets its primary answer.
         public static var sharedWrite: Traits { Traits(rawValue: 1 << 14) }
         /// The handler sets `cached`, so an agent tells its server which body it has. `answersFromCache` implies this.

@@ -1,4 +1,6 @@
+import NIOPosix
 import Synchronization
+import Threads
 
 /// Notifies a waiting request that its connection no longer needs a late answer. Only one request at a time uses it,
 /// because HTTP/1.1 answers in order.
@@ -43,7 +45,9 @@ public final class ConnectionSignal: Sendable {
     public func run<Value: Sendable>(
         endsEarly: Bool = true, _ operation: @escaping @Sendable () async -> Value
     ) async -> Value {
-        let task = Task { await operation() }
+        // A caller on an event loop would pay two switches of threads for a wait.
+        let executor: (any TaskExecutor)? = MultiThreadedEventLoopGroup.currentEventLoop.map { EventLoopExecutor($0) }
+        let task: Task<Value, Never> = Task(executorPreference: executor) { await operation() }
         let cancel: @Sendable () -> Void = { if endsEarly || self.ending == .closed { task.cancel() } }
         let over = self.state.withLock { state in
             if state.ending == nil { state.cancel = cancel }

@@ -264,6 +264,8 @@ extension HTTPAPI {
             } else {
                 result = first
             }
+        } else if request.has(.sharesCalls), !request.isBlocking, self.forwarder != nil {
+            result = await self.sharedReads.outcome(of: peer) { await send(timeout) }
         } else {
             result = await send(timeout)
         }
