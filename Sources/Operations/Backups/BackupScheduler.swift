@@ -90,7 +90,11 @@ public final class BackupScheduler: Sendable {
             } catch {
                 if !Task.isCancelled { self.warn("the servers can't agree on the next backup", reason: "\(error)") }
             }
-            try? await Task.sleep(nanoseconds: pause.rawValue)
+            if pause < .seconds(1) {
+                try? await Task.sleep(nanoseconds: pause.rawValue)
+            } else {
+                try? await EverySecond.shared.next()
+            }
         }
     }
 

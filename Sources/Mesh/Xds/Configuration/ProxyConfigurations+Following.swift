@@ -104,7 +104,7 @@ extension ProxyConfigurations {
     /// Nothing announces the first peer.
     private func followPeers() async {
         while !self.core.peers.exist, self.world.cluster.peerNames.isEmpty {
-            do { try await Task.sleep(for: .seconds(1)) } catch { return }
+            do { try await EverySecond.shared.next() } catch { return }
         }
         await self.follow(.meshPeers) { state in await self.pass { $0.update(peers: state) } }
     }

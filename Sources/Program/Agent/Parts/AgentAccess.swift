@@ -79,7 +79,15 @@ struct AgentAccess: NodePart {
                         "the initial management token can't be created yet", metadata: ["reason": "\(error)"])
                 }
             }
-            do { try await Task.sleep(nanoseconds: checked == nil ? 50_000_000 : 500_000_000) } catch { return }
+            do {
+                if !server.isLeader, server.currentView?.knownLeader == true {
+                    try await EverySecond.shared.next()
+                } else {
+                    try await Task.sleep(nanoseconds: checked == nil ? 50_000_000 : 500_000_000)
+                }
+            } catch {
+                return
+            }
         }
     }
 
