@@ -57,6 +57,7 @@ public struct AgentLinkSettings: Sendable {
         self.fatal = fatal
         // Longer than any interval of the lease, which keeps the connection alive.
         self.transport.keepAliveInterval = .milliseconds(4500)
+        self.transport.reconnectsOnDemand = true
     }
 
     func proof() async throws -> JoinProof {

@@ -13,6 +13,11 @@ import Units
 extension PeerConnection {
     func start() { self.eventLoop.execute { self.connect() } }
 
+    /// Lets a connection that waits for demand try again, as a call would.
+    func demand() {
+        if self.state.withLockedValue({ exchange(&$0.awaitsDemand, with: false) }) { self.start() }
+    }
+
     /// Closes the connection permanently. Waiting calls fail with `.shutDown`, or with `.connectionLost` if they were sent.
     func close() {
         let (calls, channels) = self.state.withLockedValue { state in
@@ -160,7 +165,15 @@ extension PeerConnection {
             metadata: ["address": "\(self.address)", "reason": "\(reason)"])
         for call in calls { call.completion(.failure(failure(call.isSent))) }
         self.surroundings.events(.down(address: self.address, peer, reason: reason))
-        self.eventLoop.scheduleTask(in: Self.backoff(failures, self.surroundings.settings)) { self.connect() }
+        self.eventLoop.scheduleTask(in: Self.backoff(failures, self.surroundings.settings)) { self.reconnect() }
+    }
+
+    private func reconnect() {
+        let awaitsDemand: Bool = self.state.withLockedValue { state in
+            state.awaitsDemand = self.surroundings.settings.reconnectsOnDemand && state.calls.count == 0
+            return state.awaitsDemand
+        }
+        if !awaitsDemand { self.connect() }
     }
 
     /// The wait doubles from the smallest to the largest value. The actual delay is a random value between half of it

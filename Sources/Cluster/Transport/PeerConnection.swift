@@ -10,8 +10,9 @@ import Synchronization
 import Threads
 import Units
 
-/// The connection to one address. It is opened at once, and again after each failure, until it is closed. All methods
-/// may be called from any thread. Except for the async `call`, they return without waiting for the network.
+/// The connection to one address. It is opened at once, and again after each failure, until it is closed (but see
+/// `reconnectsOnDemand`). All methods may be called from any thread. Except for the async `call`, they return without
+/// waiting for the network.
 public final class PeerConnection: Sendable {
     /// The state that all connections of a pool share.
     struct Surroundings: Sendable {
@@ -49,6 +50,8 @@ public final class PeerConnection: Sendable {
         var attempt: UInt64 = 0
         /// The attempt has led to a greeting or has failed. Later reports from its channels are ignored.
         var isAttemptOver = true
+        /// The wait after a failure is over, and the next call begins an attempt. See `reconnectsOnDemand`.
+        var awaitsDemand: Bool = false
         /// The channel that was chosen for this attempt.
         var channel: (any Channel)?
         /// The channels that `renew` has replaced, by `RemotePeer.connection`, with the calls that were sent on each.
@@ -157,6 +160,7 @@ public final class PeerConnection: Sendable {
             let added = try self.add(encoded, deadline: deadline, completion)
             if added.mustSchedule { self.scheduleDrain() }
             if added.mustSetTimer { self.setTimer(deadline) }
+            if added.mustConnect { self.start() }
             return CallNumber(number: added.number)
         } catch {
             completion(.failure(error))
@@ -179,22 +183,24 @@ public final class PeerConnection: Sendable {
         return bytes
     }
 
+    private typealias Added = (number: UInt64, mustSchedule: Bool, mustSetTimer: Bool, mustConnect: Bool)
+
     private func add(
         _ request: [UInt8], deadline: NIODeadline, _ completion: @escaping CallTable.Completion
-    ) throws(TransportError) -> (number: UInt64, mustSchedule: Bool, mustSetTimer: Bool) {
+    ) throws(TransportError) -> Added {
         let settings = self.surroundings.settings
-        let result = self.state.withLockedValue { state -> Result<(UInt64, Bool, Bool), TransportError> in
+        let result = self.state.withLockedValue { state -> Result<Added, TransportError> in
             if case .closed = state.phase { return .failure(.shutDown) }
             do throws(TransportError) {
                 let number = try state.calls.add(
                     request, deadline: deadline, settings: settings, completion: completion)
-                return .success((number, Self.claimDrain(&state), Self.claimTimer(deadline, &state)))
+                let mustConnect: Bool = exchange(&state.awaitsDemand, with: false)
+                return .success((number, Self.claimDrain(&state), Self.claimTimer(deadline, &state), mustConnect))
             } catch {
                 return .failure(error)
             }
         }
-        let (number, mustSchedule, mustSetTimer) = try result.get()
-        return (number, mustSchedule, mustSetTimer)
+        return try result.get()
     }
 
     /// Ends a call with `.cancelled` if it is still running, and tells the other side.

@@ -93,6 +93,7 @@ public final class PeerPool: Sendable {
             guard second.keepsFailing, let first = self.state.withLockedValue({ $0.byText[address] }),
                 first.remote != nil, first.hasSpareRoom
             else { return second }
+            second.demand()
             return first
         }
     }

@@ -21,6 +21,8 @@ public struct TransportSettings: Sendable, Equatable {
     /// The smallest and the largest wait before reconnecting. The wait doubles, with random variation.
     public var backoffMin: Nanoseconds = .milliseconds(50)
     public var backoffMax: Nanoseconds = .seconds(1)
+    /// True to reconnect only for a call. Otherwise thousands of agents would each call a dead server once a second.
+    public var reconnectsOnDemand: Bool = false
     /// The limits for Raft messages that wait to be written to one peer. Above either limit, the oldest messages that
     /// are not snapshot chunks are dropped.
     public var raftQueueMessages: Int = 4096

@@ -87,6 +87,28 @@ import Units
         await server.stop()
     }
 
+    /// A call may come during the wait after the failure, or long after it.
+    @Test func onDemandAConnectionComesBackOnlyForACall() async throws {
+        let cluster = try TestCluster()
+        let server = try await TestServer(cluster)
+        let proxy = try await Proxy.start(to: server.listener.port)
+        var settings = TransportSettings()
+        settings.reconnectsOnDemand = true
+        let client = try TestClient(cluster, settings: settings)
+        let connection = try client.pool.connection(to: proxy.address)
+        for pause in [0, 20, 40, 300] {
+            #expect(try await connection.call(httpRequest([9]), timeout: .seconds(30)).http.body.first == 9)
+            proxy.cut()
+            try await eventually("the connection is lost") { connection.remote == nil }
+            try await Task.sleep(for: .milliseconds(pause))
+            #expect(connection.remote == nil)
+        }
+        #expect(try await connection.call(httpRequest([9]), timeout: .seconds(30)).http.body.first == 9)
+        client.pool.shutdown()
+        await proxy.stop()
+        await server.stop()
+    }
+
     @Test func callsThatWaitWhenTheConnectionBreaksFailAtOnce() async throws {
         let cluster = try TestCluster()
         let server = try await TestServer(cluster, handler: Recorder(answer: waitForCancellation))
