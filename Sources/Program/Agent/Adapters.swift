@@ -43,7 +43,7 @@ final class LocalStore: LocalStateStore {
             } catch {
                 if exchange(&self.hasWarned, with: true) { return nil }
                 self.logger.warning(
-                    "can't use \(self.renewals.path): after a crash, TTL checks are critical until their next report",
+                    "can't use \(self.renewals.path): after a crash, TTL checks may expire up to a minute early",
                     metadata: ["error": "\(error)"])
                 return nil
             }
@@ -146,7 +146,7 @@ final class LocalStore: LocalStateStore {
                 if case .diskFull = error { throw place }
                 throw error
             }
-            for case .remove(.checkState, let id) in changes { box.renewals.release(id) }
+            for case .remove(.checkState, let id) in changes { box.withRenewals { try $0.release(id) } }
         }
     }
 }

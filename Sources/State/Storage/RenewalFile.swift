@@ -38,7 +38,7 @@ public final class RenewalFile {
             let part: [UInt8] = Array(bytes[slot * Self.recordBytes..<(slot + 1) * Self.recordBytes])
             let record: Record = (Self.number(part[0..<8]), Self.number(part[8..<16]))
             let sum: UInt32 = UInt32(Self.number(part[16..<20]))
-            // A check that was removed and registered again may have left an older record.
+            // After a power cut, a check that was removed and registered again may have two records.
             if part == Self.encode(record, sum), record.until > found[sum]?.record.until ?? 0 {
                 found[sum] = (slot, record)
             }
@@ -51,6 +51,9 @@ public final class RenewalFile {
             records[ByteKey(id)] = record
         }
         self.freeSlots = Set(all).subtracting(self.slots.values).sorted(by: >)
+        for slot in self.freeSlots where bytes[slot * Self.recordBytes..<(slot + 1) * Self.recordBytes].max() != 0 {
+            try self.clear(slot)
+        }
         return records
     }
 
@@ -62,8 +65,16 @@ public final class RenewalFile {
     }
 
     /// Leaves the slot of a removed check to the next one.
-    public func release(_ id: String) {
-        if let slot = self.slots.removeValue(forKey: ByteKey(id)) { self.freeSlots.append(slot) }
+    public func release(_ id: String) throws(StorageError) {
+        guard let slot = self.slots.removeValue(forKey: ByteKey(id)) else { return }
+        self.freeSlots.append(slot)
+        try self.clear(slot)
+    }
+
+    /// An old record with a later expiry would hide that of a new check with the same id.
+    private func clear(_ slot: Int) throws(StorageError) {
+        try self.fileSystem.write(
+            self.path, at: UInt64(slot * Self.recordBytes), [UInt8](repeating: 0, count: Self.recordBytes))
     }
 
     private static func sum(of id: String) -> UInt32 { CRC32C.checksum(Array(id.utf8)) }

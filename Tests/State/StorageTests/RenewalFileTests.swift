@@ -11,7 +11,7 @@ import Units
     func aCrashKeepsTheLastRecordsAndAPowerCutInventsNone(seed: UInt64, crash: FaultDisk.Crash) throws {
         let disk = freshDisk(seed: seed)
         var random = SplitMix64(seed: seed)
-        var (last, time): ([String: UInt64], UInt64) = ([:], 0)
+        var (last, written): ([String: UInt64], [UInt64: String]) = ([:], [:])
         for _ in 0..<5 {
             let file = RenewalFile(directory: "/n1", fileSystem: disk)
             let records = try file.load(last.keys.sorted())
@@ -19,17 +19,18 @@ import Units
                 let found = records[ByteKey(id)]
                 if crash == .keepAll { #expect(found?.until == until) }
                 guard let found else { continue }
-                #expect(Self.ids[Int(found.from)] == id && found.until <= until)
+                #expect(Self.ids[Int(found.from)] == id && written[found.until] == id)
             }
             for _ in 0..<40 {
                 let number = Int.random(in: Self.ids.indices, using: &random)
-                time += 1
+                // A check may come back with a shorter TTL.
+                let time = UInt64.random(in: 1 ... .max, using: &random)
                 if Int.random(in: 0..<4, using: &random) == 0 {
-                    file.release(Self.ids[number])
+                    try file.release(Self.ids[number])
                     last[Self.ids[number]] = nil
                 } else {
                     try file.write((UInt64(number), time), for: Self.ids[number])
-                    last[Self.ids[number]] = time
+                    (last[Self.ids[number]], written[time]) = (time, Self.ids[number])
                 }
             }
             #expect(try disk.size(file.path) ?? 0 <= 32 * UInt64(Self.ids.count))

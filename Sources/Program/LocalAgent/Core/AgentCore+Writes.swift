@@ -131,13 +131,17 @@ extension AgentCore {
         return transaction
     }
 
+    /// A power cut may lose renewals. So a report that moves the stored expiry this far is synced, even if it is unchanged.
+    private static var longestRenewal: Nanoseconds { .seconds(60) }
+
     private mutating func takeReports(into transaction: inout Transaction) {
         let keys = self.writes.reports.sorted()
         self.writes.reports = []
         for key in keys {
             guard let check = self.rows.checks[key], let report = check.report else { continue }
             if self.isRunning, let stored = check.storedReport,
-                (stored.status, stored.output) == (report.status, report.output)
+                (stored.status, stored.output) == (report.status, report.output),
+                report.expiresAt &- stored.expiresAt < Self.longestRenewal.rawValue
             {
                 let renewal: StoredRenewal = StoredRenewal(from: stored.expiresAt, until: report.expiresAt)
                 self.directives.append(.renew(id: key.description, renewal))

@@ -15,9 +15,9 @@ private struct Heartbeats {
     /// The time that the last runner has got.
     var remaining: Nanoseconds?
 
-    init() {
+    init(ttl: Nanoseconds = Self.ttl) {
         self.start()
-        let check = ttlCheck("c") { $0.ttl = Self.ttl }
+        let check = ttlCheck("c") { $0.ttl = ttl }
         self.tell { $0.request(.putCheck(check, configured: false), token: 1, at: $1) }
         self.finishWrites()
     }
@@ -80,6 +80,20 @@ private struct Heartbeats {
             syncs.append(agent.syncs)
         }
         #expect(syncs == [1, 0, 1, 1, 0])
+    }
+
+    @Test(arguments: [1, 25, 59, 61, 3600] as [UInt64]) func aPowerCutTakesLessThanAMinute(interval: UInt64) {
+        var agent = Heartbeats(ttl: .seconds(86_400))
+        agent.syncs = 0
+        for _ in 0..<100 {
+            agent.pass(.seconds(interval))
+            agent.report("passing")
+            agent.finishWrites()
+        }
+        #expect(agent.syncs <= 1 + 100 * Int(interval) / 60)
+        for place in agent.disk.indices { agent.disk[place].renewal = nil }
+        agent.start()
+        #expect(agent.remaining ?? .zero > .seconds(86_400 - 60))
     }
 
     /// A stop must also work for a version that reads no renewals.
