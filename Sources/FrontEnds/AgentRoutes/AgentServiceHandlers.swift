@@ -191,7 +191,8 @@ extension APIRequest {
         let run: @Sendable () async -> Result<Void, LocalAgentError> = {
             do throws(LocalAgentError) { return .success(try await change()) } catch { return .failure(error) }
         }
-        let result = if let connection { await connection.run(endsEarly: false, run) } else { await run() }
+        let result =
+            if let connection { await connection.run(endsEarly: false, charging: self, run) } else { await run() }
         if case .failure(let error) = result { throw APIError(error) }
         return .empty
     }

@@ -1,11 +1,12 @@
 import ClusterAPI
 import Protocol
 import Synchronization
+import Units
 
 /// Lets equal reads of a client agent share one call to its server.
 ///
 /// A read never takes the response of a call that was sent before the read arrived. It waits for that call to end, and shares the
-/// next one. So it stays linearizable.
+/// next one. So it stays linearizable. A read waits only for a call that has just begun, and fails with it.
 public final class SharedReads: Sendable {
     public typealias Outcome = Result<PeerHTTPResponse, ClusterError>
     private typealias Waiter = CheckedContinuation<Turn, Never>
@@ -18,12 +19,16 @@ public final class SharedReads: Sendable {
     }
 
     /// For each call under way: the reads that have arrived since it was sent.
-    private let waiting: Mutex<[[UInt8]: [Waiter]]> = Mutex([:])
+    private let waiting: Mutex<[[UInt8]: (sent: Instant, reads: [Waiter])]> = Mutex([:])
+    private let now: @Sendable () -> Instant
 
-    public init() {}
+    /// An older call may be waiting for servers that are away. Its time would be over before that of the read.
+    private static var greatestAge: Nanoseconds { .milliseconds(20) }
+
+    public init(now: @escaping @Sendable () -> Instant) { self.now = now }
 
     /// The number of reads that wait for the next call.
-    public var count: Int { self.waiting.withLock { $0.values.reduce(0) { $0 + $1.count } } }
+    public var count: Int { self.waiting.withLock { $0.values.reduce(0) { $0 + $1.reads.count } } }
 
     /// - Parameters:
     ///   - request: a GET that does not wait for a change. Reads are equal if their targets and all their headers are.
@@ -42,12 +47,17 @@ public final class SharedReads: Sendable {
 
     private func turn(for key: [UInt8]) async -> Turn {
         await withCheckedContinuation { (waiter: Waiter) in
-            let isFirst: Bool = self.waiting.withLock { waiting in
-                if waiting[key]?.append(waiter) != nil { return false }
-                waiting[key] = []
-                return true
+            let now: Instant = self.now()
+            let turn: Turn? = self.waiting.withLock { waiting in
+                guard let sent = waiting[key]?.sent else {
+                    waiting[key] = (now, [])
+                    return .call(for: [])
+                }
+                if now.since(sent) > Self.greatestAge { return .callAlone }
+                waiting[key]?.reads.append(waiter)
+                return nil
             }
-            if isFirst { waiter.resume(returning: .call(for: [])) }
+            if let turn { waiter.resume(returning: turn) }
         }
     }
 
@@ -60,8 +70,8 @@ public final class SharedReads: Sendable {
             case .failure: (!Task.isCancelled, !Task.isCancelled)
             }
         let next: [Waiter] = self.waiting.withLock { waiting in
-            let next: [Waiter] = waiting.removeValue(forKey: key) ?? []
-            if !next.isEmpty, !hasFailed { waiting[key] = [] }
+            let next: [Waiter] = waiting.removeValue(forKey: key)?.reads ?? []
+            if !next.isEmpty, !hasFailed { waiting[key] = (self.now(), []) }
             return next
         }
         if hasFailed {

@@ -43,7 +43,7 @@ public final class HTTPAPI: Sendable {
     let answerCache: AnswerCache
     let receivedBodies: ReceivedBodies
     let heldAnswers: HeldAnswers = HeldAnswers()
-    let sharedReads: SharedReads = .init()
+    let sharedReads: SharedReads
     let clients: ClientConnections
     let exposedTokens = Mutex(ExposedTokens())
     public let accounts: Accounts
@@ -87,6 +87,7 @@ public final class HTTPAPI: Sendable {
         self.busyConnections = Quota(limit: settings.maximumConnections)
         self.requestTimes = RequestTimes(routes)
         self.answerCache = AnswerCache(limit: settings.answerCacheSize)
+        self.sharedReads = SharedReads { surroundings.now() }
         self.receivedBodies = ReceivedBodies(limit: ByteCount(settings.answerCacheSize.rawValue / 4))
         self.clients = ClientConnections(settings, logger: logger)
         cluster.observeHistory { [weak cache = self.answerCache] in cache?.beginHistory(at: surroundings.now()) }

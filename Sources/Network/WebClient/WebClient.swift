@@ -71,7 +71,9 @@ public struct WebClient: Sendable {
 
     /// Reads the files that TLS needs for this URL. Without this, the first request does it.
     public func prepare(for url: WebURL) {
-        _ = try? self.handshake(url, as: self.settings.serverName, isBehindProxy: false)
+        let proxy: WebURL? = try? self.settings.proxies.proxy(for: url)
+        _ = try? self.handshake(url, as: self.settings.serverName, isBehindProxy: proxy != nil)
+        if let proxy { _ = try? self.handshake(proxy, as: nil, isBehindProxy: false) }
     }
 
     private func exchange(

@@ -31,7 +31,7 @@ public final class Account: Sendable {
     public let node: String
     public let writes = WriteWindow()
     let turns = WorkerPool.Group()
-    let loopBudget: LoopBudget = .init()
+    let loopBudget: LoopBudget = .init(partOfCore: 10)
     private let slowed: Mutex<(limit: Limit, time: Instant)?> = Mutex(nil)
 
     public init(_ owner: Owner, _ credential: Credential, address: String, node: String = "") {

@@ -14,7 +14,7 @@ public final class Lane: TaskExecutor {
     /// The jobs in `queue`, and how long the last one has waited there, in nanoseconds.
     let backlog: Atomic<Int> = Atomic(0)
     let delay: Atomic<UInt64> = Atomic(0)
-    private let pool: WorkerPool
+    let pool: WorkerPool
     private let usage: Mutex<Usage> = Mutex(Usage())
 
     /// Reading a clock would make a fast path dearer. So the work of an event loop is estimated, in seconds.

@@ -14,7 +14,7 @@ public final class LoopStay: TaskExecutor {
     /// Nil if the request must go to its lane at once.
     public init?(_ lane: Lane, on loop: any EventLoop) {
         let now: Instant = SystemClock.now()
-        guard lane.account.loopBudget.isLeft(at: now), lane.account.slowedBy(at: now) == nil else { return nil }
+        guard lane.hasLoopBudget(at: now), lane.account.slowedBy(at: now) == nil else { return nil }
         (self.lane, self.loop) = (lane, loop)
     }
 
@@ -27,25 +27,35 @@ public final class LoopStay: TaskExecutor {
     /// Many jobs may reach the loop together, so each looks at the budget when its turn comes.
     private func run(_ job: UnownedJob, isTask: Bool) {
         let now: Instant = SystemClock.now()
-        guard self.lane.account.loopBudget.isLeft(at: now) else { return self.lane.add(job, isTask: isTask, of: self) }
+        guard self.lane.hasLoopBudget(at: now) else { return self.lane.add(job, isTask: isTask, of: self) }
         let seconds: Double = Stint.timeOf { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
         self.lane.account.loopBudget.spend(seconds: seconds, at: now)
+        self.lane.pool.loopBudget.spend(seconds: seconds, at: now)
         self.lane.noteWork(seconds: seconds, at: now)
     }
 }
 
-/// The CPU time that the small requests of one caller may take from the event loops: a tenth of a core, and 5 ms at once.
+extension Lane {
+    fileprivate func hasLoopBudget(at now: Instant) -> Bool {
+        self.account.loopBudget.isLeft(at: now) && self.pool.loopBudget.isLeft(at: now)
+    }
+}
+
+/// The CPU time that small requests may take from the event loops: a part of a core, and that of 50 ms at once.
 final class LoopBudget: Sendable {
     /// When the budget is whole again.
     private let restoredAt: Mutex<Instant> = Mutex(.start)
+    private let factor: Double
 
-    private static var factor: Double { 10 }
     private static var mostDebt: Nanoseconds { .milliseconds(50) }
+
+    /// - Parameter partOfCore: 10 for a tenth.
+    init(partOfCore: Double) { self.factor = partOfCore }
 
     func isLeft(at now: Instant) -> Bool { self.restoredAt.withLock { $0 < now + Self.mostDebt } }
 
     func spend(seconds: Double, at now: Instant) {
-        let debt: Nanoseconds = .init(UInt64(max(seconds, 0) * Self.factor * 1e9))
+        let debt: Nanoseconds = .init(UInt64(max(seconds, 0) * self.factor * 1e9))
         self.restoredAt.withLock { $0 = max($0, now) + debt }
     }
 }

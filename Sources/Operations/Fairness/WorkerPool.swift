@@ -12,6 +12,9 @@ import Units
 public final class WorkerPool: Sendable {
     public static let shared = WorkerPool(processors: System.coreCount)
 
+    /// What all callers together may do on the event loops instead of here. The cluster's own traffic needs those loops too.
+    let loopBudget: LoopBudget = .init(partOfCore: 3)
+
     /// The pool's part of a lane. Unchecked: it is used only under the pool's lock.
     final class Queue: @unchecked Sendable {
         fileprivate var jobs: Deque<(job: UnownedJob, stay: LoopStay?, since: Instant)> = []

@@ -3,6 +3,7 @@ import Forwarding
 import Protocol
 import Synchronization
 import Testing
+import Units
 
 @Suite(.timeLimit(.minutes(1))) struct SharedReadsTests {
     private final class Counter: Sendable {
@@ -11,7 +12,7 @@ import Testing
         func next() -> UInt32 { self.number.add(1, ordering: .sequentiallyConsistent).newValue }
     }
 
-    private let reads = SharedReads()
+    private let reads = SharedReads { .start }
 
     private func request(token: String) -> PeerHTTPRequest {
         var request = PeerHTTPRequest()
@@ -48,6 +49,13 @@ import Testing
         }
         #expect(calls.value < 16 * 200 / 2)
         #expect(self.reads.count == 0)
+    }
+
+    @Test func aReadDoesNotWaitForAnOldCall() async {
+        let (clock, request) = (Counter(), self.request(token: ""))
+        let reads = SharedReads { .start + .seconds(UInt64(clock.next())) }
+        let outcome = await reads.outcome(of: request) { await reads.outcome(of: request) { self.response(200) } }
+        #expect((try? outcome.get())?.status == 200)
     }
 
     enum End: CaseIterable { case whole, inParts, failed, cancelled }

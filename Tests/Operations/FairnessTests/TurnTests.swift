@@ -73,7 +73,11 @@ private func threadName() -> String {
         }.value
         #expect(places == [true, true])
         #expect(LoopStay(lane, on: loop) == nil)
-        #expect(LoopStay(Lane(account("b"), route: "", pool: pool), on: loop) != nil)
+        // The budget of all callers is used too. Another node has its own.
+        let other = WorkerPool(processors: 2)
+        #expect(LoopStay(Lane(account("b"), route: "", pool: pool), on: loop) == nil)
+        #expect(LoopStay(Lane(account("b"), route: "", pool: other), on: loop) != nil)
+        #expect(LoopStay(Lane(lane.account, route: "", pool: other), on: loop) == nil)
         try await group.shutdownGracefully()
     }
 

@@ -1,3 +1,4 @@
+import Fairness
 import NIOPosix
 import Synchronization
 import Threads
@@ -41,12 +42,17 @@ public final class ConnectionSignal: Sendable {
     }
 
     /// Runs `operation` in a task that is cancelled when the connection ends or the caller is cancelled.
-    /// - Parameter endsEarly: false to let the operation finish when the server is shutting down.
+    /// - Parameters:
+    ///   - endsEarly: false to let the operation finish when the server is shutting down.
+    ///   - request: is charged for an operation that does more than wait.
     public func run<Value: Sendable>(
-        endsEarly: Bool = true, _ operation: @escaping @Sendable () async -> Value
+        endsEarly: Bool = true, charging request: APIRequest? = nil, _ operation: @escaping @Sendable () async -> Value
     ) async -> Value {
         // A caller on an event loop would pay two switches of threads for a wait.
-        let executor: (any TaskExecutor)? = MultiThreadedEventLoopGroup.currentEventLoop.map { EventLoopExecutor($0) }
+        var executor: (any TaskExecutor)?
+        if let loop = MultiThreadedEventLoopGroup.currentEventLoop {
+            if let request { executor = LoopStay(request.lane, on: loop) } else { executor = EventLoopExecutor(loop) }
+        }
         let task: Task<Value, Never> = Task(executorPreference: executor) { await operation() }
         let cancel: @Sendable () -> Void = { if endsEarly || self.ending == .closed { task.cancel() } }
         let over = self.state.withLock { state in
