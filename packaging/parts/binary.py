@@ -135,7 +135,7 @@ def licences(objects: pathlib.Path) -> bytes:
     return contents.describe(objects, archives(), version[1] if version else contents.UNKNOWN, toolchain).encode()
 
 
-def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
+def link(build: pathlib.Path, out: pathlib.Path, keeps_symbols: bool = False) -> Binary:
     """Links the objects of the release build again, in seconds. A separate static build would take half an hour."""
     objects = build / "serai.product/Objects.LinkFileList"
     if not objects.exists():
@@ -171,7 +171,8 @@ def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
             raise Failure(f"{failure}{advice if glibc else ''}") from failure
         if not {"malloc", "free"} <= set(run("nm", "--dynamic", "--defined-only", binary, captured=True).split()):
             raise Failure(f"{binary} hides its malloc from the C library, and would crash: use Swift 6.3's own lld")
-        run("strip", binary)
+        if not keeps_symbols:
+            run("strip", binary)
         # Assertions in C contain the paths of source files. Remove the part that belongs to this machine.
         data = binary.read_bytes()
         for place in {str(objects.resolve().parents[3]), str(ROOT)}:
