@@ -7,6 +7,7 @@ import LocalAgent
 import Logging
 import Protocol
 import Registry
+import Synchronization
 import Units
 
 @main
@@ -32,7 +33,9 @@ struct FleetCommand: AsyncParsableCommand {
             var answer: [Int] = []
             do {
                 switch words.first {
-                case "start": try await fleet.start(servers: self.servers, joinToken: self.joinToken)
+                case "start":
+                    try await fleet.start(servers: self.servers, joinToken: self.joinToken)
+                    answer = [FleetAgent.repeatedRequests.load(ordering: .relaxed)]
                 case "servers":
                     answer = self.servers.map { server in fleet.agents.count { $0.link.serverInUse == server } }
                 case "confirmed": try await fleet.awaitViews(newerThan: .milliseconds(UInt64(numbers[0])))

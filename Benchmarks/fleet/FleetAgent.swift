@@ -10,6 +10,7 @@ import Logging
 import NIOPosix
 import Protocol
 import Registry
+import Synchronization
 import Units
 
 /// Assigns services to agents. Each service has 17 instances and 10 followers. `Benchmarks/agents --real` does the same.
@@ -33,6 +34,9 @@ struct Layout: Sendable {
 
 /// A client agent without listeners and disk. Its link, its views, its rights and its sync are the product's.
 final class FleetAgent: Sendable {
+    /// Of all agents, during their start.
+    static let repeatedRequests: Atomic<Int> = Atomic(0)
+
     let number: Int
     let link: AgentLink
     let local: LocalAgent
@@ -79,10 +83,8 @@ final class FleetAgent: Sendable {
                     let secret: String = self.layout.secret(place, of: self.number)
                     let name: String = "s\(self.layout.service(place, of: self.number))"
                     let body: String = #"{"SecretID":"\#(secret)","ServiceIdentities":[{"ServiceName":"\#(name)"}]}"#
-                    _ = try await self.ask("PUT", "/v1/acl/token", body, token: manager)
-                    // The start fills all processors, so a look-up may miss its deadline.
-                    for _ in 0..<5 where (try? await self.callers.find(secret)) != nil { return }
-                    _ = try await self.callers.find(secret)
+                    try await Self.patiently { _ = try await self.ask("PUT", "/v1/acl/token", body, token: manager) }
+                    try await Self.patiently { _ = try await self.callers.find(secret) }
                 }
             }
         }
@@ -94,6 +96,16 @@ final class FleetAgent: Sendable {
             }
         }
         Task { await self.callers.follow() }
+    }
+
+    /// The start fills all processors, so a request may miss its deadline. A real client would wait, and repeat it.
+    private static func patiently(_ request: () async throws -> Void) async throws {
+        for seconds in [1, 2, 4, 8, 16, 32] {
+            if (try? await request()) != nil { return }
+            Self.repeatedRequests.add(1, ordering: .relaxed)
+            try await Task.sleep(for: .seconds(seconds))
+        }
+        try await request()
     }
 
     func register(_ name: String, id: String, token: String) async throws {
