@@ -167,7 +167,7 @@ soak: needs-test build
 bench: needs-bench build
 	$(SWIFT) build -c release --product load
 	packaging/build binary
-	@export SERAI=$(CURDIR)/.build/dist/serai; status=0; for part in run discovery production mesh; do Benchmarks/$$part || status=$$?; done; \
+	@export SERAI=$(CURDIR)/.build/dist/serai; status=0; for part in run discovery production everyday mesh; do Benchmarks/$$part || status=$$?; done; \
 	    exit $$status
 
 simulate: needs-build

@@ -72,6 +72,21 @@ class ConsulCluster:
     def nodes(self) -> list[Node]:
         return self.servers + self.agents
 
+    def secure(self) -> None:
+        """Turns on TLS for Consul's RPC and HTTP. Call it before the start."""
+        authority = self.folder / "consul-agent-ca.pem"
+        self.folder.mkdir()
+        tool = ["env", "-C", self.folder, self.program, "tls"]
+        run(*tool, "ca", "create")
+        for role, nodes in (("server", self.servers), ("client", self.agents)):
+            for number, node in enumerate(nodes):
+                run(*tool, "cert", "create", f"-{role}", "-additional-ipaddress", node.host)
+                stem = self.folder / f"dc1-{role}-consul-{number}"
+                node.config |= {"ca_file": str(authority), "cert_file": f"{stem}.pem", "key_file": f"{stem}-key.pem"}
+                node.config |= dict.fromkeys(("verify_incoming_rpc", "verify_outgoing", "verify_server_hostname"), True)
+                node.config["ports"] |= {"http": -1, "https": BASE_PORT + 1}
+                node.ca_file = authority
+
     def __enter__(self) -> Self:
         try:
             self.start()
