@@ -39,7 +39,7 @@ def test_other_pages_do_not_ask(browser, cluster, operator):
     page.visit("now")
     page.shows("3 servers and 2 agents", ".looked")
     stays(lambda: looks(page), lambda count: count == 1, seconds=5)
-    page.click("Look again")
+    page.click("Check again")
     eventually(lambda: looks(page) == 2)
 
 

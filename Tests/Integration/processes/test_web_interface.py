@@ -78,11 +78,11 @@ def test_now_tells_of_a_failure_what_changed_before_who_is_hit_and_its_end(brows
     register_shop(cluster, "passing")
     for page in pages:
         # What has failed stays for a while.
-        page.shows("shop is well again since", ".again")
+        page.shows("shop is healthy again since", ".again")
     set_web("passing")
     for page in pages:
         page.headline("All is well")
-        page.shows("web is well again", ".log")
+        page.shows("web is healthy again", ".log")
         # The last day is only there while all is well.
         page.until("/^Last failureweb, .* for \\d+ (s|min)$/.test(document.querySelector('.ahead div')?.textContent)")
         page.has(".calm .sky .c")

@@ -102,7 +102,7 @@ def test_a_refused_call_is_allowed_and_undone_by_keyboard(browser, cluster, node
     browser.expect("404.*/v1/config/service-intentions/api$")
     page = Interface(browser, node, "intentions?source=web&destination=api", owner(cluster, "api"))
     page.shows("No, web may not call api.")
-    page.shows("nothing fits", ".decides")
+    page.shows("nothing matches", ".decides")
     tab_to(page, "Allow this call…")
     page.press("Enter")
     page.shows("no intention", ".plan")

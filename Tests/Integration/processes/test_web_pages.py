@@ -92,7 +92,7 @@ def test_deleted_keys_and_folders_can_be_brought_back(browser, cluster):
     page.shows("deleted this key at")
     # The journal has the value after a reload, too.
     page.reload()
-    page.click("Bring it back")
+    page.click("Restore it")
     page.holds("#value", "one")
     assert stored(cluster, "old/draft") == b"one"
     page.load("kv/old/")
@@ -101,7 +101,7 @@ def test_deleted_keys_and_folders_can_be_brought_back(browser, cluster):
     page.type("old/")
     page.click("Delete prefix", "dialog button")
     page.shows("You deleted 2 keys")
-    page.click("Bring them back")
+    page.click("Restore them")
     page.until("!document.querySelector('main').innerText.includes('You deleted')")
     page.shows("2 keys.")
     assert stored(cluster, "old/payments/db") == b"two"

@@ -70,8 +70,8 @@ def test_each_subset_has_its_share_its_instances_and_its_calls(browser, cluster,
     page = Interface(browser, cluster.agent(), "services/api", reader, width=1360)
     shows_box(page, "v1", "1 instance passes", "agent-1", f"{answers['v1']} requests", "Service.Meta.version == v1")
     shows_box(page, "v2", "agent-2", f"{answers['v2']} requests", "Fails over to standby")
-    shows_box(page, "standby", "Stands by for v2")
-    shows_box(page, "v3", "No instance fits", "No route leads here")
+    shows_box(page, "standby", "Standby for v2")
+    shows_box(page, "v3", "No instance matches", "No route leads here")
     page.shows(f"Path begins with {MARKUP} · 2 retries", ".ports")
     assert page.evaluate("document.images.length") == 0
     legs = f"{elements('.route li')}.map(one => one.textContent).join()"
@@ -97,7 +97,7 @@ def test_a_failover_is_shown_while_it_lasts(browser, cluster, shop, reader):
     page.has(".links .bad", 1)
     for one in api.values():
         one.workload.start()
-    shows_box(page, "standby", "Stands by for v2")
+    shows_box(page, "standby", "Standby for v2")
     page.has(".links .bad", 0)
 
 

@@ -89,7 +89,7 @@ def test_a_deleted_key_comes_back_with_its_flags(browser, cluster, server, write
     page = Interface(browser, cluster.agent(), "kv/shop/old/logo", writer)
     page.shows("Not plain text. Before: 256 bytes, flags ", CHANGES)
     picture(page, "deleted")
-    page.click("Bring it back")
+    page.click("Restore it")
     page.shows("00 01 02 03")
     assert stored(server, "shop/old/logo") == (value, flags)
     assert server.ask("/v1/kv/shop/old/other").status == 404
@@ -189,7 +189,7 @@ def test_a_token_that_only_reads_sees_the_differences_and_no_button(browser, clu
         page.shows(text, ".before .difference")
         page.settle()
         assert page.evaluate(f"{elements(f'{CHANGES} button')}.length") == 0
-        assert "Bring it back" not in page.text()
+        assert "Restore it" not in page.text()
 
 
 def test_the_page_tells_of_gaps_and_is_quiet_with_older_servers(browser, cluster, server, writer):

@@ -8,7 +8,7 @@ import { to } from './places.js'
 import { contents, nameOf, until } from './tokens.js'
 
 const most = 200
-const lists = { tokens: 'Tokens', policies: 'Policies', roles: 'Roles', 'auth-methods': 'Logins' }
+const lists = { tokens: 'Tokens', policies: 'Policies', roles: 'Roles', 'auth-methods': 'Auth methods' }
 const isOn = document.documentElement.dataset.access === 'on'
 
 /**
@@ -50,7 +50,7 @@ export function open(main, signal, { name, section = 'tokens' }) {
       && ['You are ', h('a', { href: to('acls/tokens', self.AccessorID) }, nameOf(self)), `${self.ExpirationTime ? ` until ${until(self.ExpirationTime)}` : ''}. Your token has ${list(contents(self)) || 'no policy'}.`])
     patch(tools, rows && !refusal && !isWays && h('a', { class: 'button', href: to(`acls/${kind}`, 'create') }, `New ${{ tokens: 'token', policies: 'policy', roles: 'role' }[kind]}…`),
       token.get() && h('button', { type: 'button', class: 'plain leave', onclick: () => document.getElementById('who').click() }, 'Log out'))
-    if (refusal) return patch(table, h('p', { class: 'dim' }, refusal.status === 403 ? `Viewing ${isWays ? 'logins' : kind} needs the permission acl:read.` : refusal.message))
+    if (refusal) return patch(table, h('p', { class: 'dim' }, refusal.status === 403 ? `Viewing ${isWays ? 'auth methods' : kind} needs the permission acl:read.` : refusal.message))
     if (!rows) return
     const text = query.value.trim().toLowerCase()
     const shown = rows.filter(row => !text || [row.Name, row.DisplayName, row.Description, row.AccessorID, ...contents(row)].some(part => part?.toLowerCase().includes(text)))
@@ -60,7 +60,7 @@ export function open(main, signal, { name, section = 'tokens' }) {
     patch(table,
       shown.length > 0 && isWays && ways(shown),
       shown.length > 0 && !isWays && h('table', { class: 'grants', key: kind },
-        kind === 'tokens' ? head(['Token'], ['Has'], ['Ends', 'most'], ['Last used', 'wide'], ['Created', 'num wide']) : head(['Name'], [kind === 'roles' ? 'Has' : 'For'], ['Tokens', 'num']),
+        kind === 'tokens' ? head(['Token'], ['Grants'], ['Expires', 'most'], ['Last used', 'wide'], ['Created', 'num wide']) : head(['Name'], [kind === 'roles' ? 'Grants' : 'Description'], ['Tokens', 'num']),
         h('tbody', {}, shown.slice(0, most).map(row => h('tr', { key: row.AccessorID ?? row.ID },
           h('td', {}, h('a', { href: to(`acls/${kind}`, row.AccessorID ?? row.ID) }, label(row))),
           h('td', {}, kind === 'policies' ? h('span', { class: 'dim' }, row.Description) : list(contents(row)) || h('span', { class: 'dim' }, 'nothing')),
@@ -69,7 +69,7 @@ export function open(main, signal, { name, section = 'tokens' }) {
             h('td', { class: 'num wide dim' }, new Date(row.CreateTime).getFullYear() > 2000 && new Date(row.CreateTime).toLocaleDateString('en-GB', { day: 'numeric', month: 'short', year: 'numeric' }))]
           : h('td', { class: 'num' }, used(row.ID)))))),
       shown.length > most && h('p', { class: 'under' }, `${count(shown.length - most)} more: search for a name.`),
-      !shown.length && h('p', { class: 'dim' }, rows.length ? `None of ${many(rows.length, 'entry').replace('entrys', 'entries')} fits.` : isWays ? ['None yet, so people need a token. ', h('code', {}, 'serai acl auth-method create -type oidc …'), ' makes one.'] : 'None yet.'))
+      !shown.length && h('p', { class: 'dim' }, rows.length ? `None of ${many(rows.length, 'entry').replace('entrys', 'entries')} matches.` : isWays ? ['None yet, so people need a token. ', h('code', {}, 'serai acl auth-method create -type oidc …'), ' creates one.'] : 'None yet.'))
   }
 
   /** The servers remember the hour of each token's last use, for as long as they record it. */
@@ -80,7 +80,7 @@ export function open(main, signal, { name, section = 'tokens' }) {
   }
 
   /** Auth methods with what their rules give. */
-  const ways = shown => h('table', { class: 'grants', key: kind }, h('thead', {}, h('tr', {}, ['Name', 'Gives', 'Tokens'].map((text, place) => h('th', { scope: 'col', class: place === 2 ? 'num' : null }, text)))),
+  const ways = shown => h('table', { class: 'grants', key: kind }, h('thead', {}, h('tr', {}, ['Name', 'Grants', 'Tokens'].map((text, place) => h('th', { scope: 'col', class: place === 2 ? 'num' : null }, text)))),
     h('tbody', {}, shown.map(row => {
       const own = rules?.filter(rule => rule.AuthMethod === row.Name) ?? []
       return h('tr', { key: row.Name }, h('td', {}, h('b', {}, row.DisplayName || row.Name), h('span', { class: 'dim' }, ` ${row.DisplayName ? `${row.Name}, ` : ''}${row.Type}`)),

@@ -56,7 +56,7 @@ export function open(main, signal) {
     patch(main, h('div', { class: 'cluster' },
       h('header', { class: 'title' }, h('div', {}, h('h1', {}, text), h('p', {}, about, said && h('span', { role: 'status' }, ` ${said}`))),
         h('div', { class: 'tools' }, h('button', { type: 'button', disabled: isOff, onclick: snapshot }, 'Save a snapshot'),
-          cluster.Servers.filter(server => server.Voter).length > 1 && h('button', { type: 'button', disabled: isOff, onclick: () => handOver() }, 'Hand over the lead…'))),
+          cluster.Servers.filter(server => server.Voter).length > 1 && h('button', { type: 'button', disabled: isOff, onclick: () => handOver() }, 'Transfer leadership…'))),
       diagnosis(), servers(cluster), links?.(), peers?.(peerings), h('div', { class: 'three' }, writes(cluster), versions(), ahead(cluster))))
   }
 
@@ -66,8 +66,8 @@ export function open(main, signal) {
     h('table', { class: 'servers' },
       h('thead', {}, h('tr', {}, h('th', { class: 'state', scope: 'col' }, h('span', { class: 'hidden' }, 'Health')), h('th', { scope: 'col' }, 'Server'),
         h('th', { class: 'wide', scope: 'col' }, 'Serai'),
-        h('th', { class: 'num most', scope: 'col' }, 'Entries behind'), h('th', { class: 'num wide', scope: 'col' }, 'Heard'), h('th', { class: 'num', scope: 'col' }, 'A write takes'),
-        h('th', { class: 'num wide', scope: 'col' }, 'Disk free'), h('th', { class: 'wide', scope: 'col' }, 'Like this since'), h('th', { class: 'wide hour', scope: 'col' }, 'Responded'))),
+        h('th', { class: 'num most', scope: 'col' }, 'Entries behind'), h('th', { class: 'num wide', scope: 'col' }, 'Last contact'), h('th', { class: 'num', scope: 'col' }, 'Write p99'),
+        h('th', { class: 'num wide', scope: 'col' }, 'Disk free'), h('th', { class: 'wide', scope: 'col' }, 'Stable since'), h('th', { class: 'wide hour', scope: 'col' }, 'Availability'))),
       h('tbody', {}, cluster.Servers.map(server => {
         const { Figures: figures } = server
         const time = figures?.WriteMilliseconds.at(-1)
@@ -123,7 +123,7 @@ export function open(main, signal) {
         return step
       }).join('')
     }
-    return h('section', { 'aria-labelledby': 'writes', key: 'writes' }, h('header', {}, h('h2', { id: 'writes' }, 'How long a write takes'), h('span', { class: 'dim small' }, '99 of 100, in ms')),
+    return h('section', { 'aria-labelledby': 'writes', key: 'writes' }, h('header', {}, h('h2', { id: 'writes' }, 'Write latency'), h('span', { class: 'dim small' }, 'p99, in ms')),
       h('div', { class: 'chart' },
         h('svg', { class: 'plot', viewBox: '0 0 60 72', preserveAspectRatio: 'none', role: 'img', 'aria-label': list(lines.map(line => `${line.name} ${ms(last(line))}`)) },
           h('path', { class: 'base', d: 'M0 71h60' }), lines.slice(1).map(line => h('path', { class: 'old', d: draw(line) })), h('path', { d: draw(lines[0]) })),
@@ -152,11 +152,11 @@ export function open(main, signal) {
   function ahead(cluster) {
     const now = Date.now() / 1000
     const rows = cluster.Servers.flatMap(server => server.Figures ? [{ what: `Certificate of ${server.Name}`, left: server.Figures.CertificateSeconds }] : [])
-    for (const root of roots ?? []) rows.push({ what: root.Active ? 'Root of the mesh' : 'Older root of the mesh', left: +new Date(root.NotAfter) / 1000 - now })
+    for (const root of roots ?? []) rows.push({ what: root.Active ? 'Mesh CA root' : 'Older mesh CA root', left: +new Date(root.NotAfter) / 1000 - now })
     rows.sort((a, b) => a.left - b.left)
-    return rows.length > 0 && h('section', { 'aria-labelledby': 'ahead', key: 'ahead' }, h('header', {}, h('h2', { id: 'ahead' }, 'What runs out next')),
+    return rows.length > 0 && h('section', { 'aria-labelledby': 'ahead', key: 'ahead' }, h('header', {}, h('h2', { id: 'ahead' }, 'Certificate expiry')),
       h('table', {}, h('tbody', {}, rows.slice(0, 6).map(row => h('tr', { key: row.what }, h('td', {}, row.what),
-        h('td', { class: 'num' }, row.left < 0 ? h('b', { class: 'critical' }, 'has ended') : row.left < day ? h('b', { class: 'warning' }, ago(row.left * 1000)) : ago(row.left * 1000)))))),
+        h('td', { class: 'num' }, row.left < 0 ? h('b', { class: 'critical' }, 'expired') : row.left < day ? h('b', { class: 'warning' }, ago(row.left * 1000)) : ago(row.left * 1000)))))),
       h('p', { class: 'under' }, 'Serai renews them by itself in time.'))
   }
 
@@ -164,13 +164,13 @@ export function open(main, signal) {
 
   async function handOver() {
     const leader = cluster?.Servers.find(server => server.Leader)
-    if (await ask({ title: 'Hand over the lead', button: 'Hand over', text: `${leader?.Name ?? 'The leader'} stops leading, and another server that has everything takes over. Writes wait for a moment.` }) === null) return
-    await change(() => send('POST', 'operator/raft/transfer-leader'), 'The lead was handed over.')
+    if (await ask({ title: 'Transfer leadership', button: 'Transfer', text: `${leader?.Name ?? 'The leader'} steps down, and an up-to-date server takes over. Writes wait for a moment.` }) === null) return
+    await change(() => send('POST', 'operator/raft/transfer-leader'), 'Leadership was transferred.')
   }
 
   /** @param {Server} server */
   async function remove(server) {
-    const text = ['It counts no longer, so the others need fewer votes. It can only come back as a new server: stop it, delete its data, and let it join again. ',
+    const text = ['It no longer counts towards the quorum. It can only come back as a new server: stop it, delete its data, and let it join again. ',
       h('b', {}, 'If it will return by itself, leave it in.')]
     if (await ask({ title: `Remove the server ${server.Name}`, text, label: `Type ${server.Name} to confirm`, wanted: server.Name, button: 'Remove server' }) === null) return
     await change(() => send('DELETE', `operator/raft/peer?id=${encodeURIComponent(server.ID)}`), `${server.Name} was removed.`)
@@ -198,7 +198,7 @@ export function open(main, signal) {
       const link = h('a', { href: URL.createObjectURL(await response.blob()), download: `serai-${others ? `${datacenter}-` : ''}${new Date().toISOString().slice(0, 19).replaceAll(':', '')}.snap` })
       link.click()
       setTimeout(() => URL.revokeObjectURL(link.href), 60_000)
-      said = 'The snapshot is with your downloads.'
+      said = 'The snapshot was downloaded.'
     } catch (error) { said = `No snapshot: ${error.message}` }
     draw()
   }
@@ -221,8 +221,8 @@ const stateOf = server => {
 }
 
 /** @param {Server} server @param {Cluster} cluster */
-const role = (server, cluster) => server.Leader ? `leads, term ${count(cluster.Term)}` : !server.Reachable ? 'does not respond'
-  : server.Recovering ? 'recovers what its disk has lost' : server.Voter ? 'follows' : 'catches up, does not vote yet'
+const role = (server, cluster) => server.Leader ? `leader, term ${count(cluster.Term)}` : !server.Reachable ? 'does not respond'
+  : server.Recovering ? 'recovering lost data' : server.Voter ? 'follower' : 'non-voter, catching up'
 
 /** How many servers may be lost, and why not more. @param {Cluster} cluster @returns {[string, string]} */
 function headline(cluster) {
@@ -232,15 +232,15 @@ function headline(cluster) {
   if (!cluster.HasLeader) return ['The cluster has no leader', `Nothing can be written. ${lost.length ? `${list(lost)} ${lost.length === 1 ? 'does' : 'do'} not respond. ` : ''}${Math.floor(voters / 2) + 1} of ${voters} servers must reach each other.`]
   const can = spare === 0 ? 'can lose no server' : `can lose ${spare === 1 ? 'one server' : `${count(spare)} servers`}`
   if (lost.length) return [`${list(lost)} ${lost.length === 1 ? 'does' : 'do'} not respond`, `The cluster works, and ${can.replace('no server', 'no other server').replace('one server', 'one more')}.`]
-  if (voters === 1) return [findings().length ? 'The cluster has only one server' : 'The cluster is well, with its only server', 'While this server is away, nothing can be read or written. Three servers can lose one.']
+  if (voters === 1) return [findings().length ? 'The cluster has only one server' : 'The cluster is healthy, with its only server', 'While this server is away, nothing can be read or written. Three servers can lose one.']
   const slowly = servers.filter(server => stateOf(server) === 'warning')
-  const text = `The cluster ${slowly.length || findings().length ? '' : 'is well and '}${can}`
+  const text = `The cluster ${slowly.length || findings().length ? '' : 'is healthy and '}${can}`
   if (!slowly.length) return [text, `${many(voters, 'server')} vote. ${Math.floor(voters / 2) + 1} of them must agree on each write.`]
   /** @param {Server[]} all @param {string} one @param {string} more */
   const say = (all, one, more) => all.length > 0 && `${list(all.map(server => server.Name))} ${all.length === 1 ? one : more}.`
   const tardy = slowly.filter(isSlow)
   return [text, [say(tardy, 'writes slowly', 'write slowly'), say(slowly.filter(server => !server.Healthy), 'is behind', 'are behind'),
-    say(slowly.filter(server => server.Healthy && !isSlow(server)), 'has little room on its disk', 'have little room on their disks'),
+    say(slowly.filter(server => server.Healthy && !isSlow(server)), 'is low on disk space', 'are low on disk space'),
     tardy.length > 0 && spare > 0 && 'Once another server is gone, writes may have to wait for it.'].filter(Boolean).join(' ')]
 }
 

@@ -86,8 +86,8 @@ export function diagnosis() {
   if (!at) return null
   const all = findings(), unseen = report?.Unseen ?? []
   const again = h('p', { class: 'dim small looked' },
-    !report ? why() : `${all.length ? 'Looked at' : `serai doctor found nothing wrong${unseen.length ? ' in what it saw of' : ' with'}`} ${many(report.Servers, 'server')} and ${many(report.Agents, 'agent')} at ${clock(new Date(at))}. ${report.Notes?.join(' ') ?? ''}`,
-    h('button', { type: 'button', class: 'plain', 'aria-busy': isLooking && 'true', onclick: () => { look(); redraw() } }, isLooking ? 'Looking…' : 'Look again'))
+    !report ? why() : `${all.length ? 'Checked' : `serai doctor found nothing wrong${unseen.length ? ' in what it saw of' : ' with'}`} ${many(report.Servers, 'server')} and ${many(report.Agents, 'agent')} at ${clock(new Date(at))}. ${report.Notes?.join(' ') ?? ''}`,
+    h('button', { type: 'button', class: 'plain', 'aria-busy': isLooking && 'true', onclick: () => { look(); redraw() } }, isLooking ? 'Checking…' : 'Check again'))
   return h('section', { class: 'doctor', 'aria-label': 'What serai doctor finds', key: 'doctor' },
     all.length ? h('header', {}, h('h2', {}, `serai doctor finds ${many(all.length, 'problem')}`), again) : again,
     all.length > 0 && h('ul', { class: 'findings' }, all.slice(0, most).map(finding)),

@@ -62,7 +62,7 @@ export function tryRight(signal, accessor, who) {
     patch(result,
       h('p', {}, h('b', {}, Allow ? 'Yes' : 'No'), `, ${who} may ${Allow ? '' : 'not '}${access.value} `, name.hidden ? { acl: 'access control' }[resource.value] ?? `the ${resource.value} settings` : [`the ${resource.value} `, h('b', {}, Segment)], '.'),
       Reason && h('p', { class: 'why' }, Reason),
-      h('ol', { class: 'deciding' }, Deciding && rule(Deciding, 'decides', true), Others.map(one => rule(one, 'less exact, or weaker'))),
+      h('ol', { class: 'deciding' }, Deciding && rule(Deciding, 'decides', true), Others.map(one => rule(one, 'lower precedence'))),
       Remedy && h('details', {}, h('summary', {}, `What would ${Allow ? 'refuse' : 'allow'} it`), h('pre', { class: 'out' }, Remedy.trim())))
   }
 

@@ -38,7 +38,7 @@ export function one(main, signal, kind, id) {
       }
     } catch (error) {
       if (signal.aborted) return
-      headline.textContent = error.status === 404 ? `There is no such ${single[kind]}` : 'Not for your token'
+      headline.textContent = error.status === 404 ? `There is no such ${single[kind]}` : 'Permission denied'
       return patch(body, h('p', { class: 'dim' }, error.status === 404 ? 'Somebody may have deleted it.' : error.message))
     }
     if (signal.aborted) return
@@ -77,7 +77,7 @@ export function one(main, signal, kind, id) {
     const roles = row.ExpandedRoles ?? [], policies = row.ExpandedPolicies ?? []
     const from = policy => roles.filter(role => role.Policies?.some(link => link.ID === policy.ID)).map(role => role.Name)
     const made = new Date(row.CreateTime)
-    patch(about, `AccessorID `, h('code', {}, row.AccessorID), made.getFullYear() > 2000 && `, made ${until(row.CreateTime)}`, row.ExpirationTime && `, ends ${until(row.ExpirationTime)}`, '.')
+    patch(about, `AccessorID `, h('code', {}, row.AccessorID), made.getFullYear() > 2000 && `, created ${until(row.CreateTime)}`, row.ExpirationTime && `, expires ${until(row.ExpirationTime)}`, '.')
     patch(body, tryRight(signal, row.AccessorID, nameOf(row)),
       h('section', { 'aria-labelledby': 'rules', key: 'rules' }, h('header', {}, h('h2', { id: 'rules' }, 'Its rules')),
         !policies.length && h('p', { class: 'dim' }, 'None, so only the default policy counts.'),
@@ -103,8 +103,8 @@ export function one(main, signal, kind, id) {
       event.preventDefault()
       save({ Name: name.value.trim(), Description: description.value.trim(), Rules: rules.value })
     } }, fields)
-    patch(body, form(h('label', {}, 'Name', name), h('label', {}, 'What it is for', description), h('label', {}, 'Rules', rules),
-      !isLocked && h('div', { class: 'buttons' }, h('button', { class: 'main', writes: true }, isNew ? 'Make the policy' : 'Save the policy'))))
+    patch(body, form(h('label', {}, 'Name', name), h('label', {}, 'Description', description), h('label', {}, 'Rules', rules),
+      !isLocked && h('div', { class: 'buttons' }, h('button', { class: 'main', writes: true }, isNew ? 'Create the policy' : 'Save the policy'))))
     if (!isNew) users()
   }
 
@@ -139,8 +139,8 @@ export function one(main, signal, kind, id) {
     } },
     h('label', {}, kind === 'roles' ? 'Name' : 'Who or what uses it', name),
     choices('Policies', lists[0], 'Policies'), kind === 'tokens' && choices('Roles', lists[1], 'Roles'),
-    h('label', {}, 'Services that it registers, with their sidecars', services), kind === 'tokens' && h('label', {}, 'It ends', end),
-    h('div', { class: 'buttons' }, h('button', { class: 'main', writes: true }, isNew ? `Make the ${single[kind]}` : 'Save the role'))))
+    h('label', {}, 'Services that it registers, with their sidecars', services), kind === 'tokens' && h('label', {}, 'Expires', end),
+    h('div', { class: 'buttons' }, h('button', { class: 'main', writes: true }, isNew ? `Create the ${single[kind]}` : 'Save the role'))))
     if (!isNew) users()
   }
 
@@ -154,7 +154,7 @@ export function one(main, signal, kind, id) {
       if (kind === 'tokens') {
         headline.textContent = nameOf(saved)
         patch(body)
-        say('The token is made. Its secret: ', secretOf(saved.SecretID), h('p', {}, `It may do what ${list(contents(saved)) || 'the default policy'} allows. `, h('a', { href: to('acls/tokens', saved.AccessorID) }, 'Look at it')))
+        say('The token was created. Its secret: ', secretOf(saved.SecretID), h('p', {}, `It may do what ${list(contents(saved)) || 'the default policy'} allows. `, h('a', { href: to('acls/tokens', saved.AccessorID) }, 'Open it')))
         told.querySelector('button').focus()
       } else if (isNew) {
         patch(body)

@@ -56,10 +56,10 @@ export function changes(rows, here) {
     else groups.push([row])
   }
   return h('section', { 'aria-labelledby': 'changes', key: 'changes' },
-    h('header', {}, h('h2', { id: 'changes' }, 'Changed lately')),
+    h('header', {}, h('h2', { id: 'changes' }, 'Recent changes')),
     groups.length ? h('ol', { class: 'log times' }, groups.slice(0, 20).map(([row, ...more]) => h('li', { key: String(row.ID) },
       h('time', { datetime: row.Time, title: `${row.Time}, ${age(new Date(row.Time))}` }, moment(new Date(row.Time))), h('span', {}, folded([row, ...more], here)))))
-    : h('p', { class: 'dim' }, 'Nothing within the time of the journal.'))
+    : h('p', { class: 'dim' }, 'Nothing within the journal’s retention.'))
 }
 
 /** "14:28:30", with the day if that was not today. @param {Date} at */

@@ -27,7 +27,7 @@ export function detail(name, one, wanted) {
     h('dl', { class: 'about' }, fact('Addresses', addresses), fact('Tags', service.Tags ?? []),
       fact('Metadata', Object.entries(service.Meta ?? {}).map(([key, value]) => `${key} = ${value}`)),
       fact('Calls', proxies.flatMap(proxy => proxy.Upstreams ?? []).map(one => [one.DestinationPeer ? `peer:${one.DestinationPeer}/${one.DestinationName}` : h('a', { href: toService(one.DestinationName) }, one.DestinationName), one.LocalBindPort ? ` at port ${one.LocalBindPort}` : ''])),
-      fact('Open to all', proxies.flatMap(proxy => proxy.Expose?.Paths ?? []).map(one => `${one.Path} at port ${one.ListenerPort}`))),
+      fact('Exposed paths', proxies.flatMap(proxy => proxy.Expose?.Paths ?? []).map(one => `${one.Path} at port ${one.ListenerPort}`))),
     h('div', { class: 'tools', key: `${wanted.node} ${wanted.id}` }, h('button', { type: 'button', writes: true, onclick: () => remove(wanted) }, 'Remove instance…')))
 }
 

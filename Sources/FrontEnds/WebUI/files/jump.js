@@ -16,7 +16,7 @@ export function jump(overview, go) {
   const end = new AbortController()
   /** @type {Place[]} */
   const pages = [...document.querySelectorAll('[data-page]')].map(link => ({ name: link.firstChild?.textContent?.trim() ?? '', what: 'page', address: /** @type {HTMLAnchorElement} */ (link).href }))
-  pages.push({ name: 'Keys of the keyboard', what: 'help', address: '?' })
+  pages.push({ name: 'Keyboard shortcuts', what: 'help', address: '?' })
   const services = (overview ? allLines(overview) : []).map(({ Name }) => ({ name: Name, what: 'service', address: toService(Name) }))
   /** @type {Place[]} */
   let nodes = []
@@ -28,7 +28,7 @@ export function jump(overview, go) {
   let shown = []
   let chosen = 0, timer = 0
 
-  const list = h('ul', { id: 'places', role: 'listbox', 'aria-label': 'Places' })
+  const list = h('ul', { id: 'places', role: 'listbox', 'aria-label': 'Results' })
   const field = h('input', {
     type: 'search', role: 'combobox', 'aria-label': 'Go to', 'aria-expanded': 'true', 'aria-controls': 'places', 'aria-autocomplete': 'list',
     placeholder: 'Service, node, key or intention', autocomplete: 'off', spellcheck: 'false', oninput: () => { chosen = 0; draw(); askForKeys() },
@@ -137,9 +137,9 @@ export function help() {
   const before = /** @type {HTMLElement|null} */ (document.activeElement)
   const close = () => { dialog.close(); dialog.remove(); before?.focus() }
   const dialog = h('dialog', { class: 'question', 'aria-labelledby': 'question' }, h('form', { onsubmit: event => { event.preventDefault(); close() } },
-    h('h2', { id: 'question' }, 'Keys of the keyboard'),
+    h('h2', { id: 'question' }, 'Keyboard shortcuts'),
     h('dl', { class: 'about' }, shortcuts.map(([key, text]) => h('div', {}, h('dt', {}, key.split(' ').filter(Boolean).map(one => [h('kbd', {}, one), ' '])), h('dd', {}, text)))),
-    h('label', { class: 'choice' }, h('input', { type: 'checkbox', checked: hasLetters(), oninput: event => localStorage.setItem(lettersKey, event.target.checked ? '' : 'off') }), 'Use the keys that are single characters'),
+    h('label', { class: 'choice' }, h('input', { type: 'checkbox', checked: hasLetters(), oninput: event => localStorage.setItem(lettersKey, event.target.checked ? '' : 'off') }), 'Enable single-character shortcuts'),
     h('div', { class: 'tools' }, h('button', { class: 'main' }, 'Close'))))
   dialog.addEventListener('cancel', event => { event.preventDefault(); close() })
   document.body.append(dialog)

@@ -106,11 +106,11 @@ export function open(main, signal, { name = '', section }) {
     const undo = restored.get(name)
     return h('section', { 'aria-labelledby': 'changes' },
       undo && h('p', { class: 'note', role: 'status' }, `You deleted ${many(undo.length, 'key')}. `,
-        h('button', { type: 'button', writes: true, onclick: putBack }, 'Bring them back')),
+        h('button', { type: 'button', writes: true, onclick: putBack }, 'Restore them')),
       !known ? null : known.refusal !== undefined ? null : h('p', { class: 'sum' }, !rows.length
         ? known.isFiltered ? 'Your token may read none of the keys here.' : isAnonymous() ? 'Keys need a token with the permission key:read.' : name ? 'No key begins with this.' : ['No key yet. ', h('code', {}, 'serai kv put config/web/color blue')]
         : `${count(sum)}${isExact ? '' : ' or more'} ${sum === 1 ? 'key' : 'keys'}.`),
-      h('header', {}, h('h2', { id: 'changes' }, 'Changed lately')),
+      h('header', {}, h('h2', { id: 'changes' }, 'Recent changes')),
       changes && (changes.length ? h('table', { class: 'changes' },
         h('thead', {}, h('tr', {}, h('th', { scope: 'col' }, 'When'), h('th', { scope: 'col' }, 'What'))),
         h('tbody', {}, grouped(changes).map(({ row, keys, folder }) => h('tr', { key: String(row.ID) },
@@ -118,15 +118,15 @@ export function open(main, signal, { name = '', section }) {
           h('td', {}, keys > 1 || !row.Name ? [many(keys, 'key'), folder && [' in ', h('a', { href: toKey(folder) }, folder.slice(name.length) || folder)]]
             : h('a', { href: toKey(row.Name) }, row.Name.slice(name.length) || row.Name),
           ` ${row.Action}`, who(row) && h('span', { class: 'dim' }, ` by ${who(row)}`))))))
-        : h('p', { class: 'dim' }, 'Nothing within the time of the journal.')))
+        : h('p', { class: 'dim' }, 'Nothing within the journal’s retention.')))
   }
 
   /** Reads a folder before it is deleted, so that it can be brought back, unless it is large. */
   async function remove() {
     const { sum, isExact } = content()
     const isLarge = !isExact || sum > 1000
-    const text = isLarge ? [`${count(sum)}${isExact ? '' : ' or more'} keys are deleted for all who use them. This page can't bring so many back. `, h('code', {}, `serai kv export ${name}`), ' saves them first.']
-      : `${many(sum, 'key')} ${sum === 1 ? 'is' : 'are'} deleted for all who use them. You can bring them back afterwards, as long as this page is open.`
+    const text = isLarge ? [`${count(sum)}${isExact ? '' : ' or more'} keys are deleted for all who use them. This page can't restore so many. `, h('code', {}, `serai kv export ${name}`), ' saves them first.']
+      : `${many(sum, 'key')} ${sum === 1 ? 'is' : 'are'} deleted for all who use them. You can restore them afterwards, as long as this page is open.`
     if (await ask({ title: `Delete ${name}`, text, label: `Type ${name} to confirm`, wanted: name, button: 'Delete prefix' }) === null) return
     try {
       const path = `kv/${encodeURIComponent(name)}?recurse`
@@ -134,7 +134,7 @@ export function open(main, signal, { name = '', section }) {
       await send('DELETE', path)
     } catch (error) {
       restored.delete(name)
-      await ask({ title: 'Nothing was deleted', text: error.message, button: 'Well' })
+      await ask({ title: 'Nothing was deleted', text: error.message, button: 'Close' })
     }
     await load(name, signal)
     redraw()
@@ -144,10 +144,10 @@ export function open(main, signal, { name = '', section }) {
     try {
       const missed = await restore(restored.get(name) ?? [])
       restored.delete(name)
-      if (missed) await ask({ title: `${many(missed, 'key')} had been written again`, text: 'Those stay as they are.', button: 'Well' })
+      if (missed) await ask({ title: `${many(missed, 'key')} had been written again`, text: 'Those stay as they are.', button: 'Close' })
     } catch (error) {
       if (!(error instanceof Refusal)) throw error
-      await ask({ title: 'The keys did not come back', text: error.message, button: 'Well' })
+      await ask({ title: 'The keys were not restored', text: error.message, button: 'Close' })
     }
     await load(name, signal)
     redraw()

@@ -52,8 +52,8 @@ export function calm(signal, changed) {
       h('dl', { class: 'ahead' },
         fact('Last failure', last ? [h('a', { class: 'name', href: last.kind === 'node' ? toNode(last.name) : toService(last.name) }, last.name),
           `, ${moment(new Date(last.from)).replace(/:\d\d$/, '')}, for ${span(last.to - last.from)}`] : 'none within this time'),
-        next && fact('Next to run out', `${next.what}, in ${span(next.left * 1000)}`),
-        cluster && fact('Servers', h('a', { href: to('cluster') }, `${cluster.Servers.filter(one => one.Healthy).length} of ${cluster.Servers.length} well`),
+        next && fact('Next expiry', `${next.what}, in ${span(next.left * 1000)}`),
+        cluster && fact('Servers', h('a', { href: to('cluster') }, `${cluster.Servers.filter(one => one.Healthy).length} of ${cluster.Servers.length} healthy`),
           `, ${cluster.FailureTolerance || 'none'} may be lost`)))
   }
 }
@@ -103,6 +103,6 @@ function past(rows, begin, end) {
 /** The certificate that ends first. */
 function soonest(cluster, roots) {
   const all = (cluster?.Servers ?? []).flatMap(({ Name, Figures }) => Figures ? [{ what: `Certificate of ${Name}`, left: Figures.CertificateSeconds }] : [])
-  for (const root of roots ?? []) if (root.Active) all.push({ what: 'Root of the mesh', left: (+new Date(root.NotAfter) - Date.now()) / 1000 })
+  for (const root of roots ?? []) if (root.Active) all.push({ what: 'Mesh CA root', left: (+new Date(root.NotAfter) - Date.now()) / 1000 })
   return all.sort((a, b) => a.left - b.left)[0]
 }

@@ -86,7 +86,7 @@ export function entrance(changed, redraw) {
       await get('acl/token/self', undefined, value)
       enter(value)
     } catch (error) {
-      tell(error.status === 403 || error.status === 404 ? 'The servers do not know this token. Paste the SecretID of a token that has not ended.' : unanswered(error))
+      tell(error.status === 403 || error.status === 404 ? 'The servers do not know this token. Paste the SecretID of a token that has not expired.' : unanswered(error))
     }
   }
 
@@ -169,7 +169,7 @@ export function entrance(changed, redraw) {
   function end() {
     token.set('')
     sessionStorage.removeItem(madeKey)
-    tell(`Your token has ended. You are anonymous since ${clock(new Date()).slice(0, 5)}. Log in again: you stay on this page, and what you typed is kept.`)
+    tell(`Your token has expired. You are anonymous since ${clock(new Date()).slice(0, 5)}. Log in again: you stay on this page, and what you typed is kept.`)
   }
 
   // MARK: what went wrong

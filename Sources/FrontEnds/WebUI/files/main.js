@@ -224,7 +224,7 @@ function notes() {
       h('b', {}, `No response from ${isAgentLost ? 'this agent' : isFar ? datacenter : 'the servers'} since ${clock(lost)}. `),
       'What you see is of that moment. Trying again.'),
     !lost && isLeaderless && h('div', { class: 'note warning', key: 'stale' }, h('b', {}, 'The servers have no leader. '), 'What you see may be old.'),
-    !isHere && h('div', { class: 'note', key: 'datacenter' }, `This is ${datacenter}. There is no way to ${place.datacenter}.`))
+    !isHere && h('div', { class: 'note', key: 'datacenter' }, `This is ${datacenter}. There is no link to ${place.datacenter}.`))
   patch(by('login'), !token.get() && door?.note())
   patch(by('state'), lost ? 'cut off' : connection.heard ? `live, ${clock(connection.heard).slice(0, 5)}` : '')
   const who = by('who')

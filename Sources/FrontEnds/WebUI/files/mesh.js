@@ -163,15 +163,15 @@ export function open(main, signal, { pair: [from, to] = [] }) {
     const lines = steps(from, to).flatMap(name => {
       const rule = found.get(name.toLowerCase())
       if (!rule) return [line('', name, 'there is none')]
-      if (rule !== Intentions[0]) return [line('', name, 'less exact, not asked')]
+      if (rule !== Intentions[0]) return [line('', name, 'lower precedence, not evaluated')]
       const remark = rule.Description && h('span', { class: 'dim' }, ` ${rule.Description}`)
       if (!rule.Permissions?.length) return [line('', [h('b', {}, name), remark], `decides: ${yes[rule.Action]}`, true)]
       const isAsked = DecidedBy === 'permission' || DecidedBy === 'default'
-      return [line('', [h('b', {}, name), remark], isAsked ? 'asks what the request is' : `decides: no`, !isAsked),
+      return [line('', [h('b', {}, name), remark], isAsked ? 'depends on the request' : `decides: no`, !isAsked),
         ...rule.Permissions.map((permission, at) => line(at + 1, `${conditions(permission)}: ${yes[permission.Action]}`,
-          !isAsked ? '' : at === Permission ? 'fits, decides' : Permission !== undefined && at > Permission ? 'not asked' : 'does not fit', isAsked && at === Permission))]
+          !isAsked ? '' : at === Permission ? 'matches, decides' : Permission !== undefined && at > Permission ? 'not evaluated' : 'does not match', isAsked && at === Permission))]
     })
-    if (DecidedBy === 'default') lines.push(line('', h('b', {}, 'nothing fits'), `the default decides: ${yes[Default]}`, true))
+    if (DecidedBy === 'default') lines.push(line('', h('b', {}, 'nothing matches'), `the default decides: ${yes[Default]}`, true))
     return lines
   }
 
@@ -300,7 +300,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
       return patch(table, h('p', { class: 'dim' }, isFiltered ? 'Your token sees no intentions. It needs the permission intentions:read for a service.'
         : ['None yet. Name two services above, or run ', h('code', {}, 'serai intention create web api'), '.']))
     }
-    if (!shown.length) return patch(table, h('p', { class: 'dim' }, `None of ${count(rules.length)} fits.`))
+    if (!shown.length) return patch(table, h('p', { class: 'dim' }, `None of ${count(rules.length)} matches.`))
     patch(table, h('table', { class: 'intentions' },
       h('thead', {}, h('tr', {}, ['From', 'To', 'May call'].map(text => h('th', { scope: 'col' }, text)), h('th', { class: 'wide', scope: 'col' }, 'Note'), h('th', { class: 'num wide', scope: 'col' }, 'Changed'))),
       h('tbody', {}, shown.slice(0, mostRows).map(rule => {

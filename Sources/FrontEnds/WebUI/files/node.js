@@ -94,7 +94,7 @@ export function open(main, signal, { name = '', section }) {
             one.id !== one.name && h('small', { class: 'dim', title: one.id }, one.id)),
           h('td', { class: 'num' }, one.port || ''),
           h('td', {}, one.bad.length ? h('span', { title: names(one.bad) }, names(one.bad))
-            : h('span', { class: 'dim' }, one.state !== 'passing' ? one.state === 'maintenance' ? 'away with the node' : 'fails with the node' : one.checks ? one.checks === 1 ? 'passes' : `${many(one.checks, 'check')} pass` : 'none')))))))
+            : h('span', { class: 'dim' }, one.state !== 'passing' ? one.state === 'maintenance' ? 'node in maintenance' : 'fails with the node' : one.checks ? one.checks === 1 ? 'passes' : `${many(one.checks, 'check')} pass` : 'none')))))))
   }
 
   function checksSection(own) {
@@ -109,7 +109,7 @@ export function open(main, signal, { name = '', section }) {
   function locksSection() {
     return sessions.length > 0 && h('section', { 'aria-labelledby': 'locks', key: 'locks' }, h('header', {}, h('h2', { id: 'locks' }, 'Sessions that can hold locks')),
       h('table', {}, h('tbody', {}, sessions.slice(0, 50).map(session => h('tr', { key: session.ID }, h('td', {}, session.Name || h('code', {}, session.ID)),
-        h('td', {}, session.TTL ? `ends ${session.TTL} after its last sign of life` : 'ends with its checks'))))))
+        h('td', {}, session.TTL ? `expires ${session.TTL} after its last renewal` : 'ends with its checks'))))))
   }
 
   function aboutSection() {

@@ -82,7 +82,7 @@ function recovered(all) {
 function again({ name: key, at }) {
   const [kind, name] = [key.slice(0, key.indexOf(' ')), key.slice(key.indexOf(' ') + 1)]
   return h('article', { class: 'again', key: `again ${key}` }, sign('passing'),
-    h('p', {}, h('a', { href: kind === 'service' ? toService(name) : toNode(name) }, name), ` is well again since ${clock(at).slice(0, 5)}`))
+    h('p', {}, h('a', { href: kind === 'service' ? toService(name) : toNode(name) }, name), ` is healthy again since ${clock(at).slice(0, 5)}`))
 }
 
 /** Instead of an empty list, when rights hide it. */
@@ -110,9 +110,9 @@ function article(cause, isOpen) {
     time(cause.since),
     hour ? hour.line : cause.line && skyline(sky(cause.line)),
     isOpen && h('dl', { class: 'facts' },
-      cause.says.length > 0 && [h('dt', {}, 'Says'), h('dd', {}, outputs(cause.says, cause.more))],
-      cause.hits.length > 0 && [h('dt', {}, 'Hits'), h('dd', {}, hits(cause))],
-      changes.length > 0 && [h('dt', {}, 'Before'), h('dd', {}, h('ul', { class: 'prior' }, changes))]))
+      cause.says.length > 0 && [h('dt', {}, 'Check output'), h('dd', {}, outputs(cause.says, cause.more))],
+      cause.hits.length > 0 && [h('dt', {}, 'Affected callers'), h('dd', {}, hits(cause))],
+      changes.length > 0 && [h('dt', {}, 'Prior changes'), h('dd', {}, h('ul', { class: 'prior' }, changes))]))
 }
 
 /**
@@ -127,8 +127,8 @@ export function beside(cause, ...more) {
     h('div', { key: 'name' }, h('h2', {}, name), h('p', { class: state !== 'passing' && state }, cause.words, since && ` since ${since.isExact ? clock(since.at) : `before ${clock(since.at).slice(0, 5)}`}`)),
     cause.says.length > 0 && h('div', { key: 'says' }, outputs(cause.says, cause.more)),
     hour && part('Last hour', [hour.line, born && h('p', { class: 'under' }, `Registered at ${clock(new Date(born))}.`)]),
-    cause.hits.length > 0 && part('Hits', hits(cause)),
-    changes.length > 0 && part('Changed just before', h('ul', { class: 'prior' }, changes)),
+    cause.hits.length > 0 && part('Affected callers', hits(cause)),
+    changes.length > 0 && part('Prior changes', h('ul', { class: 'prior' }, changes)),
     more,
     h('p', { key: 'open' }, h('a', { href: kind === 'service' ? toService(name) : toNode(name) }, `Open the page of the ${kind}`)),
   ]
@@ -157,7 +157,7 @@ const hits = ({ hits: lines, kind, name }) => h('ul', { class: 'hits' }, lines.s
   kind === 'service' && told(line.Name, name) && h('span', { class: 'dim' }, told(line.Name, name)))),
   lines.length > 10 && h('li', {}, h('span', { class: 'dim' }, `${count(lines.length - 10)} more`)))
 
-const became = { critical: 'fails', warning: 'warns', maintenance: 'is in maintenance', passing: 'is well again' }
+const became = { critical: 'fails', warning: 'warns', maintenance: 'is in maintenance', passing: 'is healthy again' }
 
 const log = () => h('aside', { 'aria-labelledby': 'log' },
   h('header', {}, h('h2', { id: 'log' }, `Since ${clock(complete).slice(0, 5)}`)),

@@ -75,12 +75,12 @@ export function routing(signal, name, changed) {
   function health(target) {
     if (target.Hidden) return ['Your token may not see its instances (', h('code', {}, `service "${target.Service}"`), ', read).']
     if (target.Health === 'healthy') return 'It has a healthy instance in that cluster.'
-    if (target.Health === 'unhealthy') return 'That cluster has no healthy instance, or no way leads there.'
+    if (target.Health === 'unhealthy') return 'That cluster has no healthy instance, or can’t be reached.'
     if (target.Datacenter) return 'Its health is unknown: that cluster does not respond, or your token may not read it.'
     if (target.Instances) return stateOf(target) === 'passing' ? `${many(target.Instances, 'instance')} pass${target.Instances === 1 ? 'es' : ''}.` : `${words(target, 'instance')}.`
     if (target.Hosts) return `${target.Hosts.join(', ')}.`
     if (isFiltered) return 'No instance that your token may see.'
-    return target.WithoutSidecar ? `${many(target.WithoutSidecar, 'instance')} without a sidecar, which the mesh can't reach.` : target.Filter ? 'No instance fits.' : 'No instance.'
+    return target.WithoutSidecar ? `${many(target.WithoutSidecar, 'instance')} without a sidecar, which the mesh can't reach.` : target.Filter ? 'No instance matches.' : 'No instance.'
   }
 
   /** @param {number} place @param {Set<number>} used the targets of routes @param {number} all */
@@ -107,7 +107,7 @@ export function routing(signal, name, changed) {
         : h('p', { class: 'dim' }, `Fails over to ${spares.map(other => names([other])).join(', then ')}${taking < 0 ? ', but no instance is healthy there' : ''}.`)),
       taken.length && target.Health === 'unknown' ? h('p', {}, `Its last known instances get the calls for ${names(taken)}.`)
       : taken.length ? h('p', {}, `Takes the calls for ${names(taken)} now. They are counted there.`)
-      : isIdle && h('p', { class: 'dim' }, behind.length ? `Stands by for ${names(behind)}.` : 'No route leads here.'))
+      : isIdle && h('p', { class: 'dim' }, behind.length ? `Standby for ${names(behind)}.` : 'No route leads here.'))
   }
 
   /** @param {any} route @param {boolean} isLater another route is asked before it @param {boolean} isHTTP */

@@ -166,7 +166,7 @@ export function rows(main, signal, kind) {
       (states.has('warning') || only === 'warning') && chip('warning', `${count(states.get('warning') ?? 0)} warn`))
     patch(found, !number ? isPartial ? kind.hidden : kind.empty
       : shown.length === number ? `${count(number)}${order === 'Status' ? ', those that fail first' : ''}`
-      : isAsking ? 'Asking the servers…' : shown.length ? `${count(shown.length)} of ${count(number)}` : `None of ${count(number)} fits. ${kind.hint}`, shown.length > 0 && kind.note?.())
+      : isAsking ? 'Asking the servers…' : shown.length ? `${count(shown.length)} of ${count(number)}` : `None of ${count(number)} matches. ${kind.hint}`, shown.length > 0 && kind.note?.())
     patch(fresh, moved > 0 && h('button', { type: 'button', id: 'again', onclick: () => { arrange(); draw(); scrollTo(0, 0) } }, `Sort again: ${count(moved)} changed`))
     patch(head, kind.columns.map(column => h('th', { class: column.kind, scope: 'col', 'aria-sort': column.order && order === column.order ? 'ascending' : null },
       column.order ? h('button', { type: 'button', class: 'plain', onclick: () => sort(column.order) }, column.text) : column.text)))

@@ -161,7 +161,7 @@ export function open(main, signal, { name, section, instance: chosen }) {
           h('td', {}, sign(one.state)), h('td', { class: 'cut' }, h('a', { href: toNode(one.node), title: one.node }, one.node), hasIds && h('small', { class: 'dim', title: one.id }, one.id)),
           h('td', { class: 'most mono' }, h('span', { title: one.address }, one.address)), h('td', {}, h('a', { class: 'more', title: one.state !== 'passing' && checksOf(one), href: toInstance(name, one.node, one.id), 'aria-current': one.node === chosen?.node && one.id === chosen.id ? 'true' : null }, checksOf(one))), hasHours && h('td', { class: 'wide past' }, hours[place]))))),
       fitting.length > most && h('p', { class: 'under' }, `${count(fitting.length - most)} more: search for a node or an address.`),
-      word && !fitting.length && h('p', { class: 'under' }, `None of ${count(all.length)} fits.`))
+      word && !fitting.length && h('p', { class: 'under' }, `None of ${count(all.length)} matches.`))
   }
 
   function callersSection() {
@@ -251,7 +251,7 @@ function lives(all) {
   const from = Math.min(...times.map(time => time[0])), to = Math.max(...times.map(time => time[1]))
   const x = time => ((time - from) / (to - from) * 60).toFixed(2)
   return h('section', { 'aria-labelledby': 'certificates', key: 'certificates' }, h('header', {}, h('h2', { id: 'certificates' }, 'Certificates')),
-    h('table', { class: 'lined' }, h('thead', {}, h('tr', {}, h('th', { scope: 'col' }, 'Node'), h('th', { class: 'past', scope: 'col' }, 'Life'), h('th', { scope: 'col' }, 'Ends'))), h('tbody', {}, soonest.map((one, place) => {
+    h('table', { class: 'lined' }, h('thead', {}, h('tr', {}, h('th', { scope: 'col' }, 'Node'), h('th', { class: 'past', scope: 'col' }, 'Validity'), h('th', { scope: 'col' }, 'Expires'))), h('tbody', {}, soonest.map((one, place) => {
       const [begin, end] = times[place]
       return h('tr', { key: one.Node }, h('td', { class: 'cut' }, h('span', { title: one.Node }, one.Node)), h('td', { class: 'past' }, h('svg', { class: 'sky', viewBox: '0 0 60 12', preserveAspectRatio: 'none', 'aria-hidden': 'true' },
         h('path', { class: 'p', d: `M${x(begin)} 10H${x(end)}V12H${x(begin)}z` }), h('path', { class: 'n', d: `M${x(begin + (end - begin) * .5)} 6H${x(begin + (end - begin) * .7)}V12H${x(begin + (end - begin) * .5)}z` }),

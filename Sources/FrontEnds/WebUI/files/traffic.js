@@ -168,11 +168,11 @@ export function traffic(signal, name, changed) {
       all.length ? h('ul', {}, all.slice(0, most).map(one => item(one, lines))) : h('p', { class: 'dim' }, 'nobody'),
       all.length > most && h('p', { class: 'under' }, `${count(all.length - most)} more`))
     const total = callers.reduce((sum, one) => sum + one.rate, 0)
-    return h('section', { 'aria-labelledby': 'calls', key: 'traffic' }, h('header', {}, h('h2', { id: 'calls' }, 'Around it'), rates && h('span', { class: 'dim small' }, 'requests per second')),
+    return h('section', { 'aria-labelledby': 'calls', key: 'traffic' }, h('header', {}, h('h2', { id: 'calls' }, 'Topology'), rates && h('span', { class: 'dim small' }, 'requests per second')),
       h('div', { class: 'flow' }, list('Called by', callers), wires(callers.slice(0, most), rows, true),
         h('div', { class: 'mid' }, h('p', { class: 'wide above' }, '\u00a0'), h('div', { class: 'me' }, h('b', { title: name }, name), rates && h('small', { class: 'dim' }, amount(total)))),
         wires(calls.slice(0, most), rows, false), list('Calls', calls, 'calls')),
-      problem ? h('p', { class: 'under' }, `No numbers: ${problem}`)
+      problem ? h('p', { class: 'under' }, `No metrics: ${problem}`)
       : !hasMetrics && h('p', { class: 'under' }, rates ? 'In the last 5 minutes.' : 'No requests in the last 5 minutes.'))
   }
 }

@@ -202,7 +202,7 @@ export function editor(key, signal, redraw, changed) {
   async function remove() {
     if (!entry) return
     const { bytes, index, flags } = entry
-    const text = `All who read it find nothing then. You can bring its ${size(bytes.length)} back as long as this page is open.`
+    const text = `All who read it find nothing then. You can restore its ${size(bytes.length)} as long as this page is open.`
     if (await ask({ title: `Delete ${key}`, text, button: 'Delete key' }) === null) return
     try {
       const { value: isDone } = await send('DELETE', `${path}?cas=${index}`)
@@ -224,7 +224,7 @@ export function editor(key, signal, redraw, changed) {
       else restored.delete(key)
       learn(await latest())
     } catch (error) {
-      saved = `It did not come back: ${error.message || 'no response'}`
+      saved = `Not restored: ${error.message || 'no response'}`
       redraw()
     }
   }
@@ -304,7 +304,7 @@ export function editor(key, signal, redraw, changed) {
     const back = versions.bringBack ?? (kept && (() => bringBack(kept)))
     return h('div', { class: 'note', key: 'missing' }, h('p', {},
       last?.Action === 'deleted' ? `${by(last)} deleted this key at ${clock(new Date(last.Time))}, ${age(new Date(last.Time))}. ` : 'No key has this name. Write a value to create it. ',
-      back && h('button', { type: 'button', writes: true, onclick: back }, 'Bring it back')))
+      back && h('button', { type: 'button', writes: true, onclick: back }, 'Restore it')))
   }
 
   function bytes(entry) {
@@ -327,7 +327,7 @@ export function editor(key, signal, redraw, changed) {
     const last = change()
     return h('dl', { class: 'meta', key: 'about' },
       last && fact('Changed', `${clock(new Date(last.Time))}${who(last) && ` by ${who(last)}`}`),
-      fact('Index', count(entry?.index ?? 0)), fact('Made at', count(entry?.made ?? 0)), fact('Flags', count(entry?.flags ?? 0)),
+      fact('Modify index', count(entry?.index ?? 0)), fact('Create index', count(entry?.made ?? 0)), fact('Flags', count(entry?.flags ?? 0)),
       fact('Lock', !entry?.session ? 'nobody holds it' : holder ? [`${holder.Name || 'a session'} on `, h('a', { href: toNode(holder.Node) }, holder.Node)] : entry.session),
       service && fact('Service', h('a', { href: toService(service) }, service)))
   }
