@@ -12,7 +12,7 @@ import Units
 
 @main
 struct FleetCommand: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration: CommandConfiguration = .init(
         commandName: "fleet", abstract: "Holds many client agents for Benchmarks/agents",
         discussion: """
             Reads commands from standard input, and answers each with a line of numbers: start, servers, confirmed MILLISECONDS, \
@@ -25,7 +25,7 @@ struct FleetCommand: AsyncParsableCommand {
     @Argument(help: "The servers, as HOST:PORT.") var servers: [String]
 
     func run() async throws {
-        var fleet: Fleet = Fleet(layout: Layout(agents: self.agents), token: self.token, agents: [])
+        var fleet: Fleet = .init(layout: Layout(agents: self.agents), token: self.token, agents: [])
         // `readLine` blocks, so it runs on the main thread, which has nothing else to do.
         while let line = await MainActor.run(body: { readLine() }) {
             let words: [String] = line.split(separator: " ").map(String.init)
@@ -64,10 +64,10 @@ struct Fleet: Sendable {
 
     /// Returns when all agents have their instances and their views.
     mutating func start(servers: [String], joinToken: String) async throws {
-        var logger: Logger = Logger(label: "fleet", factory: { StreamLogHandler.standardError(label: $0) })
+        var logger: Logger = .init(label: "fleet", factory: { StreamLogHandler.standardError(label: $0) })
         logger.logLevel = .error
         self.agents = try await Self.map(self.layout.agents) { [self, logger] number in
-            let agent: FleetAgent = FleetAgent(
+            let agent: FleetAgent = .init(
                 number, self.layout, servers: servers, joinToken: joinToken, logger: logger)
             try await agent.start(as: self.token)
             if number % 1000 == 999 { Self.say("\(number + 1) agents run", to: 2) }

@@ -4,7 +4,7 @@ import NIOPosix
 /// Real agents have a processor each. Here, thousands of handshakes at once would make all other agents miss their deadlines. So a
 /// search begins only while this process keeps up. The wait counts towards the measured time.
 actor SearchQueue {
-    static let shared: SearchQueue = SearchQueue()
+    static let shared: SearchQueue = .init()
 
     private var waiting: ArraySlice<CheckedContinuation<Void, Never>> = []
 

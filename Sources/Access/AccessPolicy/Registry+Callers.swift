@@ -23,7 +23,7 @@ extension Registry {
     /// are unchanged, so the logins and policies of others wake nobody.
     public func accessChanges(ofTokens accessors: [String], after known: UInt64) -> Answer<Shown<UInt64>> {
         guard known > 0, known <= self.accessIndex else { return self.accessChanges }
-        var sources: RightsSources = RightsSources(self)
+        var sources: RightsSources = .init(self)
         for accessor in accessors { sources.add(token: accessor) }
         let index: UInt64 = sources.lastChange > known ? self.accessIndex : known
         return Answer(value: Shown(index), index: index, watch: sources.watch)
@@ -31,7 +31,7 @@ extension Registry {
 
     /// Nothing that the token's rights come from has changed after this index.
     public func lastAccessChange(ofToken accessor: String) -> UInt64 {
-        var sources: RightsSources = RightsSources(self)
+        var sources: RightsSources = .init(self)
         sources.add(token: accessor)
         return sources.lastChange
     }

@@ -73,7 +73,7 @@ public struct KnownCallers: Sendable {
     private var renewed: Instant = .start
     /// Nil unless the down policy extends the rights that are known.
     public internal(set) var stored: StoredCallers?
-    var changes: Changes = Changes()
+    var changes: Changes = .init()
     /// When a question had no answer, and why. Nil since a server has answered.
     var loss: (at: Instant, error: ClusterError)?
     private var reach: Reach = .server
@@ -162,7 +162,7 @@ public struct KnownCallers: Sendable {
     }
 
     public mutating func find(_ secret: String, at moment: Moment) throws(CallerFailure) -> Finding {
-        let token: TokenMark = TokenMark(secret)
+        let token: TokenMark = .init(secret)
         if let caller = self.known(token, at: moment) { return .known(caller) }
         let hash: String = TokenProof.hash(ofSecret: secret)
         let pause: ClusterError? = self.loss.flatMap { moment.now.since($0.at) < Self.pauseAfterLoss ? $0.error : nil }
@@ -202,7 +202,7 @@ public struct KnownCallers: Sendable {
 
     /// The rights of a token that can't be asked for now, as `down_policy` says.
     private mutating func withoutServers(_ token: TokenMark, _ hash: String, at moment: Moment) -> Caller? {
-        var entry: Entry = Entry(
+        var entry: Entry = .init(
             caller: .nobody, extendsUntil: .start, good: (moment.now + Self.pauseAfterLoss, self.epoch))
         switch self.settings.downPolicy {
         case .deny, .allow:
@@ -334,7 +334,7 @@ public struct KnownCallers: Sendable {
             return
         }
         let asked: Instant = question.asked.now
-        var entry: Entry = Entry(caller: caller, proof: proof, extendsUntil: .start, good: (.start, self.epoch))
+        var entry: Entry = .init(caller: caller, proof: proof, extendsUntil: .start, good: (.start, self.epoch))
         self.confirm(&entry, at: asked)
         entry.renewableUntil = asked + Nanoseconds(self.settings.longestExtension.rawValue / 48)
         self.entries[token] = entry

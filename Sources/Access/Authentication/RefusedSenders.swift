@@ -20,7 +20,7 @@ public struct RefusedSenders {
 
     public mutating func note(_ sender: TokenSender, at now: Instant) {
         if sender.address.isEmpty { return }
-        let key: Key = Key(agent: sender.agent, address: String(sender.address.prefix(64)))
+        let key: Key = .init(agent: sender.agent, address: String(sender.address.prefix(64)))
         self.refusals = self.refusals.filter { now.since($0.value.last) < Self.memory }
         guard self.refusals[key] != nil || self.refusals.count < Self.mostClients else { return }
         self.refusals[key] = ((self.refusals[key]?.count ?? 0) + 1, now)

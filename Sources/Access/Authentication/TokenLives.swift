@@ -38,7 +38,7 @@ struct TokenLives: Sendable {
     private(set) var living: [UInt64: Int] = [:]
     /// Nanoseconds since 1970.
     private(set) var time: UInt64 = 0
-    private var changes: DocumentChanges = DocumentChanges(kind: AccessToken.kind)
+    private var changes: DocumentChanges = .init(kind: AccessToken.kind)
 
     /// - Parameter now: in nanoseconds since 1970. It may be earlier than the last time.
     mutating func update(from registry: Registry, at now: UInt64) {
@@ -56,7 +56,7 @@ struct TokenLives: Sendable {
     }
 
     private mutating func note(_ document: Document, isThere: Bool) {
-        let life: Life = Life(document)
+        let life: Life = .init(document)
         Self.add(isThere ? 1 : -1, for: life, to: &self.all)
         if life.end ?? .max > self.time { Self.add(isThere ? 1 : -1, for: life, to: &self.living) }
         guard let place = life.end.map({ TokenPlace(number: $0, name: document.name) }) else { return }
@@ -72,7 +72,7 @@ struct TokenLives: Sendable {
 
 /// How many living tokens each auth method has. Logins use a count that is up to 2 s old, and add their own tokens to it.
 public struct LoginCounts: Sendable {
-    private var lives: TokenLives = TokenLives()
+    private var lives: TokenLives = .init()
     /// The numbers of tokens that the last count does not contain, by the create index of the method.
     private var added: [UInt64: Int] = [:]
 

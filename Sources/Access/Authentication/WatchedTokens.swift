@@ -12,7 +12,7 @@ public struct WatchedTokens {
     private var byEnd: PersistentMap<TokenPlace, Bool> = PersistentMap()
     /// The tokens whose rights are unknown, or depend on more than the state.
     private var unsettled: Set<String> = []
-    private var changes: DocumentChanges = DocumentChanges(kind: AccessToken.kind)
+    private var changes: DocumentChanges = .init(kind: AccessToken.kind)
     /// The indexes of the last changes that may concern every token.
     private var shared: [UInt64] = []
 

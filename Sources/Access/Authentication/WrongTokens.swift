@@ -24,7 +24,7 @@ public struct WrongTokens {
 
     /// When each source may again send `most` unknown tokens at once. A time in the past means the same as no entry.
     private var free: RecentTable<Source, Instant>
-    public private(set) var recent: RefusedSenders = RefusedSenders()
+    public private(set) var recent: RefusedSenders = .init()
 
     public init(limit: Int = 8_192) { self.free = RecentTable(limit: limit) }
 

@@ -26,7 +26,7 @@ public struct PackedReader {
         guard depth < Self.deepest else { throw .malformed("values are nested more than \(Self.deepest) deep") }
         guard self.valuesLeft > 0 else { throw .malformed("a value has too many parts") }
         self.valuesLeft -= 1
-        let marker: UInt8 = UInt8(try self.number(size: 1))
+        let marker: UInt8 = .init(try self.number(size: 1))
         switch marker {
         case 0x00...0x7F: return .unsigned(UInt64(marker))
         case 0x80...0x8F: return try self.map(UInt64(marker & 0x0F), depth)
@@ -38,7 +38,7 @@ public struct PackedReader {
         case 0xC7...0xC9: return try self.skipExtension(try self.number(size: 1 << Int(marker - 0xC7)))
         case 0xCA:
             // 0.1 must not become 0.10000000149.
-            let short: Float = Float(bitPattern: UInt32(try self.number(size: 4)))
+            let short: Float = .init(bitPattern: UInt32(try self.number(size: 4)))
             return .float(Double(short.description) ?? .nan)
         case 0xCB: return .float(Double(bitPattern: try self.number(size: 8)))
         case 0xCC...0xCF: return .unsigned(try self.number(size: 1 << Int(marker - 0xCC)))

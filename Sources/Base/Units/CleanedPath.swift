@@ -1,6 +1,6 @@
 /// Removes empty parts, `.` and `..`, like Go's `path.Clean`. The result begins with a slash, and keeps a final one.
 public func cleanedPath(_ path: [UInt8]) -> [UInt8] {
-    let slash: UInt8 = UInt8(ascii: "/")
+    let slash: UInt8 = .init(ascii: "/")
     var isClean: Bool = path.first == slash
     for position in path.indices.dropFirst() where path[position - 1] == slash {
         if path[position] == slash || path[position] == UInt8(ascii: ".") { isClean = false }

@@ -11,7 +11,7 @@ extension NodeID {
         return String(unsafeUninitializedCapacity: 36) { text in
             for position in 0..<36 {
                 let isHyphen: Bool = position == 8 || position == 13 || position == 18 || position == 23
-                let digit: UInt8 = UInt8(rest >> 124)
+                let digit: UInt8 = .init(rest >> 124)
                 text[position] = isHyphen ? UInt8(ascii: "-") : digit + (digit < 10 ? 0x30 : 0x57)
                 if !isHyphen { rest <<= 4 }
             }

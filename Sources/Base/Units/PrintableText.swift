@@ -5,7 +5,7 @@ extension String {
     /// - Parameter kept: control characters that stay, such as line ends.
     public func printable(with replacement: Unicode.Scalar, keeping kept: String = "") -> String {
         if self.utf8.allSatisfy({ (0x20..<0x7F).contains($0) }) { return self }
-        var scalars: UnicodeScalarView = UnicodeScalarView()
+        var scalars: UnicodeScalarView = .init()
         for scalar in self.unicodeScalars {
             scalars.append(scalar.steersTerminal && !kept.unicodeScalars.contains(scalar) ? replacement : scalar)
         }

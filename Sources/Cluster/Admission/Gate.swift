@@ -37,7 +37,7 @@ public struct Gate: Sendable {
     public func admit(agent: NodeIdentity, key: KeyHash, with proof: Ledger.Proof, isCertified: Bool = false)
         async throws(JoinRefusal)
     {
-        let node: Newcomer = Newcomer(name: agent.name, id: agent.nodeID, role: .agent, key: key)
+        let node: Newcomer = .init(name: agent.name, id: agent.nodeID, role: .agent, key: key)
         try await self.admit(node, with: proof) {
             $0.step(forAgent: agent, key: key, with: proof, isCertified: isCertified, at: $1)
         }

@@ -95,8 +95,8 @@ public struct Ledger: Sendable {
     public func step(
         forAgent agent: NodeIdentity, key: KeyHash, with proof: Proof, isCertified: Bool = false, at time: UInt64
     ) -> Step {
-        let node: Newcomer = Newcomer(name: agent.name, id: agent.nodeID, role: .agent, key: key)
-        let binding: NodeBinding = NodeBinding(id: agent.nodeID, name: agent.name, key: key)
+        let node: Newcomer = .init(name: agent.name, id: agent.nodeID, role: .agent, key: key)
+        let binding: NodeBinding = .init(id: agent.nodeID, name: agent.name, key: key)
         if let text = self.refusal(of: node, with: proof)
             ?? self.conflict(of: binding, key: key, with: proof, isCertified: isCertified)
         {
@@ -106,7 +106,7 @@ public struct Ledger: Sendable {
         if let step = self.spend(proof, for: node) { return step }
         let bound: Document? = self.bindingDocument(of: agent.nodeID)
         if NodeBinding(bound) != binding { return .write(binding.document, ifModifiedAt: bound?.modifyIndex ?? 0) }
-        var join: Join = Join(token: proof.id, node: node, time: time)
+        var join: Join = .init(token: proof.id, node: node, time: time)
         if let first = self.document(Join.self, join.documentName), Join(first)?.time != time { join.isRepeated = true }
         return self.record(join)
     }

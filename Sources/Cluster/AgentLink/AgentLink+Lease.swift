@@ -108,7 +108,7 @@ extension AgentLink {
     func askLease(of address: String, isFirst: Bool, _ connections: Connections) async -> Result<
         PeerResponse, TransportError
     > {
-        var request: PeerRequest = PeerRequest()
+        var request: PeerRequest = .init()
         request.leaseKeep.node = self.settings.nodeName
         request.leaseKeep.nodeID = self.nodeID.rawValue
         request.leaseKeep.isFirst = isFirst

@@ -128,7 +128,7 @@ public final class AgentViews: FollowedViews {
     private func wait(for topic: ViewTopic, after changes: LogIndex, timeout: Nanoseconds) async throws(ClusterError) {
         self.state.withLock { $0.known.beginWait(for: topic) }
         defer { self.state.withLock { $0.known.endWait(for: topic) } }
-        let watch: WatchKey = WatchKey(table: .kv, key: Self.key(of: topic))
+        let watch: WatchKey = .init(table: .kv, key: Self.key(of: topic))
         guard await self.hub.wait(for: [watch], after: changes, timeout: timeout) else {
             throw .overloaded(leaderOnly: false)
         }

@@ -228,7 +228,7 @@ public struct LinkCore: Sendable {
         self.endSearch()
         let renewals: UInt64 = self.chosen?.renewals ?? 0
         self.chosen = Chosen(address: call.address, renewAt: self.renewal(after: call.sent), renewals: renewals + 1)
-        let renewal: LeaseRenewal = LeaseRenewal(
+        let renewal: LeaseRenewal = .init(
             sent: call.sent, serverContact: Nanoseconds(response.ack.lastContactNs),
             position: response.ack.applied == 0 ? nil : self.position,
             extraTime: Nanoseconds(
@@ -271,7 +271,7 @@ public struct LinkCore: Sendable {
     /// A server has caught up with its leader before it answers the first lease. If it has applied less than the agent
     /// has seen, the disks of all servers were set back to an earlier day. Older servers say nothing, which is index 0.
     private mutating func advance(to ack: PeerAck, after call: Call, at now: Instant) {
-        let reported: HistoryPosition = HistoryPosition(history: HistoryID(ack.history), applied: LogIndex(ack.applied))
+        let reported: HistoryPosition = .init(history: HistoryID(ack.history), applied: LogIndex(ack.applied))
         let hasOtherID: Bool =
             reported.history != nil && self.position.history != nil && reported.history != self.position.history
         if hasOtherID || (call.isFirst && reported.applied > .zero && reported.applied < call.seen) {
@@ -298,7 +298,7 @@ public struct LinkCore: Sendable {
     /// A server without a leader is better than none, if it has all that the agent has seen. After a start, the agent
     /// does not know that exactly.
     private mutating func noteLeaderless(_ address: String, _ response: PeerResponse) {
-        let applied: LogIndex = LogIndex(response.ack.applied)
+        let applied: LogIndex = .init(response.ack.applied)
         if applied > .zero { self.search?.hasHeardLeaderless = true }
         guard self.hadServer, applied >= self.position.applied, applied > self.search?.leaderless?.applied ?? .zero,
             self.position.history == nil || self.position.history == HistoryID(response.ack.history)

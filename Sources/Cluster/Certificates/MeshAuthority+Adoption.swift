@@ -3,9 +3,9 @@ import Cryptography
 /// The CA of a mesh that another control plane has run so far.
 public struct FormerAuthority: Sendable {
     public var trustDomain: String = ""
-    public var settings: MeshAuthoritySettings = MeshAuthoritySettings()
+    public var settings: MeshAuthoritySettings = .init()
     /// The active root. The key is "" if it is unknown.
-    public var material: MeshAuthorityMaterial = MeshAuthorityMaterial()
+    public var material: MeshAuthorityMaterial = .init()
     /// True if an operator has given the root. Then it is never replaced automatically.
     public var isGiven: Bool = false
     /// The active root's key in a certificate of the root before it, in PEM; "" for none.
@@ -39,7 +39,7 @@ extension MeshAuthority {
     public static func succeeding(
         _ former: FormerAuthority, sealer: Sealer, now: UnixSeconds
     ) throws(CertificatesError) -> MeshAuthorityState {
-        let given: GivenAuthority = GivenAuthority(kind: .nothing(nil), mark: MeshAuthorityState.Given())
+        let given: GivenAuthority = .init(kind: .nothing(nil), mark: MeshAuthorityState.Given())
         var state: MeshAuthorityState = try MeshAuthority(given, former.settings, former.trustDomain, sealer, now).state
         state.trust([(former.material.rootCertificate, now)] + former.olderRoots, now: now)
         return state

@@ -19,14 +19,14 @@ public struct AgentLeases: Sendable {
     private var moved: Set<String> = []
     /// True when this server is about to stop. Agents are then sent to other servers.
     public var isDismissing: Bool = false
-    public var reports: LeaseReports = LeaseReports()
+    public var reports: LeaseReports = .init()
     /// The last call of `alive`.
     public private(set) var reportedAt: Instant = .start
     public private(set) var reportCount: UInt64 = 0
     /// True if a server has a version that grants no grace as a leader. Agents must then keep the times of a small cluster.
     public var hasOlderServer: Bool = false
     /// Empty unless this server leads.
-    public var census: AgentCensus = AgentCensus()
+    public var census: AgentCensus = .init()
     /// The next agents that renew their lease are sent to this server.
     public var moves: (target: String, count: UInt32) = ("", 0)
 

@@ -7,12 +7,12 @@ import Units
 /// Encodes the result of a forwarded write: either the write's result, or a reason that tells the requester whether to retry.
 public enum RefusalWire {
     // The values of `Response.error_code`, which are below the HTTP statuses.
-    private static let notLeader: FailureKind = FailureKind(status: 1)
-    private static let overloaded: FailureKind = FailureKind(status: 2)
-    private static let diskFull: FailureKind = FailureKind(status: 3)
-    private static let timedOut: FailureKind = FailureKind(status: 4)
-    private static let invalid: FailureKind = FailureKind(status: 5)
-    private static let other: FailureKind = FailureKind(status: 6)
+    private static let notLeader: FailureKind = .init(status: 1)
+    private static let overloaded: FailureKind = .init(status: 2)
+    private static let diskFull: FailureKind = .init(status: 3)
+    private static let timedOut: FailureKind = .init(status: 4)
+    private static let invalid: FailureKind = .init(status: 5)
+    private static let other: FailureKind = .init(status: 6)
 
     public static func response(to outcome: ProposeOutcome) -> PeerResponse {
         switch outcome {

@@ -128,7 +128,7 @@ public final class WatchHub: Sendable {
                 if many?.contains(WatchKey(table: touch.table, key: touch.key)) == true { return false }
                 if (touch.isPrefix ? watches : compared).contains(where: { $0.isTouched(by: touch) }) { return false }
             }
-            let watcher: Watcher = Watcher(watches: watches, wake: wake, deadline: deadline)
+            let watcher: Watcher = .init(watches: watches, wake: wake, deadline: deadline)
             state.watchers[id] = watcher
             for watch in watches { state.add(watch, id) }
             let second: NIODeadline = watcher.second

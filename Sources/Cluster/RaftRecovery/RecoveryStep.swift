@@ -45,7 +45,7 @@ public struct RecoveryStep: Sendable {
         as credentials: NodeCredentials, inviting invited: [NodeID], now: UInt64, from memory: HeldState? = nil,
         keeping shown: LogIndex = .zero
     ) throws -> (kept: LogIndex, copy: String) {
-        let copies: LogCopy = LogCopy(in: self.directory, fileSystem: self.fileSystem)
+        let copies: LogCopy = .init(in: self.directory, fileSystem: self.fileSystem)
         var copy: String = try copies.make()
         do {
             // The last run may have been killed before it named its copy. The way back leads to the log before that run.

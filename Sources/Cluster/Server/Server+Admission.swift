@@ -29,7 +29,7 @@ extension Server: JoinTokenIssuer {
 
     /// Answers a node that has a certificate. A client agent gets the next one only for the same key.
     func renewCertificate(_ request: PeerSignCertificate, of peer: NodeIdentity) -> PeerResponse {
-        let ledger: Ledger = Ledger(self.registry)
+        let ledger: Ledger = .init(self.registry)
         let refusal: String? = KeyHash(inRequest: Array(request.csrDer)).flatMap { ledger.refusal(of: $0, for: peer) }
         return refusal.map { .failure(.denied, $0) } ?? self.sign(request, for: peer)
     }

@@ -19,7 +19,7 @@ extension Server {
 
     /// How far it is ahead, in milliseconds. Nil if the server does not answer, or is too old to tell.
     private func clock(of member: Member) async -> Int64? {
-        var request: PeerRequest = PeerRequest()
+        var request: PeerRequest = .init()
         request.status = PeerStatus()
         guard let sent = await self.call(request, of: member, timeout: .seconds(2))?.status.wallTimeNs,
             let time = sent > 0 ? Int64(sent / 1_000_000) : await self.clock(ofOlder: member)
@@ -29,7 +29,7 @@ extension Server {
 
     /// Older versions tell their time only to the doctor.
     private func clock(ofOlder member: Member) async -> Int64? {
-        var request: PeerRequest = PeerRequest()
+        var request: PeerRequest = .init()
         (request.http.method, request.http.target) = ("GET", NodePath.doctor.description)
         guard let response = await self.call(request, of: member, timeout: .seconds(2)) else { return nil }
         return MeshWire.decode(ServerAnswer.self, response.http.body).map { max(0, $0.standing.wallTime) }

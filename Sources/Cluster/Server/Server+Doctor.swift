@@ -16,7 +16,7 @@ extension Server {
         let published: Published = self.loop.published.withLock { $0 }
         let configuration: Configuration = self.currentConfiguration
         let voters: Set<NodeID> = Set((configuration.voters + (configuration.outgoing ?? [])).map(\.id))
-        var standing: ServerStatus = ServerStatus(id: self.nodeID.uuid, name: self.identity.nodeName)
+        var standing: ServerStatus = .init(id: self.nodeID.uuid, name: self.identity.nodeName)
         standing.members = configuration.allMembers.map {
             .init(id: $0.id.uuid, name: $0.name, address: $0.address, isVoter: voters.contains($0.id))
         }

@@ -44,7 +44,7 @@ public final class Server: Sendable {
     public let observations = PeerObservations()
     let forwarded = ForwardedWrites<PeerConnection>()
     public let watches: WatchHub
-    public let viewCache: ViewCache = ViewCache()
+    public let viewCache: ViewCache = .init()
     let outputStore = OutputStore(life: .random(in: 1 ... .max))
     let coordinates = CoordinateTracker(.process)
     public let logger: Logger

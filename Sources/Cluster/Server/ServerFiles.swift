@@ -157,7 +157,7 @@ struct ServerFiles: Sendable {
     private func storedGenerations(
         in directory: String, _ logger: Logger
     ) throws(StorageError) -> (own: Generation?, newest: Generation?) {
-        let stored: GenerationFiles = GenerationFiles(in: directory)
+        let stored: GenerationFiles = .init(in: directory)
         let cluster: String = self.credentials.identity.clusterID
         let path: String = "\(directory)/\(GenerationFiles.File.log.rawValue)"
         let (newest, damage): (Generation?, String?) = try stored.readNewest(of: cluster)

@@ -51,7 +51,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     private var raftBurst: [Raft.Message] = []
     private(set) var replies: Replies?
     private(set) var context: ChannelHandlerContext?
-    private let timer: ConnectionTimer = ConnectionTimer()
+    private let timer: ConnectionTimer = .init()
     private var acceptedUntil: NIODeadline = .distantPast
     private var isDraining = false
     private var isReading: Bool = true

@@ -29,7 +29,7 @@ final class InitiatorHandler: ChannelInboundHandler {
     private var phase = Phase.securing
     private var reader: FrameReader
     private var context: ChannelHandlerContext?
-    private let timer: ConnectionTimer = ConnectionTimer()
+    private let timer: ConnectionTimer = .init()
     private var isDraining = false
     private var unreadPings: Int = 0
     /// False until the channel is active. Until then, the code that opens the channel reports failures.

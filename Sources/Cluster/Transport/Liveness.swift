@@ -39,7 +39,7 @@ final class Liveness {
     func nextCheck(after intervals: UInt64 = 1) -> NIODeadline {
         let idle = Int64(clamping: self.settings.idleTimeout.rawValue)
         let keepAlive = Int64(clamping: self.settings.keepAliveInterval.rawValue)
-        let interval: UInt64 = UInt64(max(1_000_000, min(idle, keepAlive) / 2))
+        let interval: UInt64 = .init(max(1_000_000, min(idle, keepAlive) / 2))
         let latest: UInt64 = NIODeadline.now().uptimeNanoseconds + intervals * interval
         return .uptimeNanoseconds(latest - latest % (interval / 16))
     }

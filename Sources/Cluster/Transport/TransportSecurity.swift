@@ -279,7 +279,7 @@ final class VerifiedPeer: Sendable {
             if error as? CertificatesError == .keyReplaced {
                 newer = verifier.provesReplacement(chainDER: chain) ? .proven : .claimed
             }
-            let refusal: NodeRefusal = NodeRefusal(
+            let refusal: NodeRefusal = .init(
                 RefusalCode(ofServerCertificate: error as? CertificatesError), "\(error)")
             self.outcome.withLockedValue { $0 = .failed(refusal, newer) }
             return .failed

@@ -59,7 +59,7 @@ public struct SavedViews: Sendable {
         func aged(_ time: UInt64) -> Nanoseconds { Nanoseconds(min(time, 1 << 61) + min(passed, 1 << 61)) }
         self.position = HistoryPosition(history: HistoryID(file.history), applied: LogIndex(file.applied))
         self.views = file.views.compactMap { view in
-            var rows: PartialRegistry = PartialRegistry()
+            var rows: PartialRegistry = .init()
             guard let topic = ViewTopic(kind: view.kind, key: [UInt8](view.key)),
                 (try? rows.apply([UInt8](view.rows))) != nil
             else { return nil }
@@ -73,7 +73,7 @@ public struct SavedViews: Sendable {
     /// - Parameter wallTime: when this value was made, in nanoseconds since 1970.
     /// - Returns: the bytes, and the topics that did not fit.
     public func encoded(at wallTime: UInt64) throws -> (bytes: [UInt8], omitted: [ViewTopic]) {
-        var file: File = File(
+        var file: File = .init(
             history: self.position.history?.rawValue ?? 0, applied: self.position.applied.rawValue, savedAt: wallTime)
         var room: Int = Self.rowBytesMax
         var omitted: [ViewTopic] = []
@@ -106,7 +106,7 @@ extension KnownViews {
         self.init(settings)
         (self.position, self.savedAt) = (saved.position, now)
         for view in saved.views.prefix(settings.viewsMax) {
-            let age: ViewAge = ViewAge(restoredAt: now, lastContact: view.lastContact, unconfirmed: view.unconfirmed)
+            let age: ViewAge = .init(restoredAt: now, lastContact: view.lastContact, unconfirmed: view.unconfirmed)
             self.views[view.topic] = View(
                 number: self.nextNumber(), asked: view.topic, lastUse: now, shared: SharedRows(view.rows),
                 shown: (SharedRegistry(view.rows.registry), age), digest: view.rows.digest, index: view.index,
@@ -122,7 +122,7 @@ extension KnownViews {
         (self.saveDue, self.savedAt) = (nil, now)
         let ranked: [(view: SavedViews.View, rank: (Int, Nanoseconds, UInt64))] = self.views.compactMap { topic, view in
             guard !topic.isOfKeys, let age = self.age(of: view) else { return nil }
-            let saved: SavedViews.View = SavedViews.View(
+            let saved: SavedViews.View = .init(
                 topic: topic, rows: view.rows, index: view.index, lastContact: age.lastContact(at: now),
                 unconfirmed: age.unconfirmed(at: now))
             let worth: Int = topic.isOfDocuments ? 0 : self.namesNothing(topic) ? 2 : 1

@@ -35,7 +35,7 @@ public struct KnownViews: Sendable {
         /// The topic in requests: the topic itself, or its substitute if the server does not know it.
         var asked: ViewTopic
         var lastUse: Instant
-        var shared: SharedRows = SharedRows()
+        var shared: SharedRows = .init()
         var rows: PartialRegistry { self.shared.rows }
         /// `rows` in the form that readers share, and their age. Nil until there are rows.
         var shown: (state: SharedRegistry, age: ViewAge)?
@@ -64,7 +64,7 @@ public struct KnownViews: Sendable {
     let settings: ViewSettings
     var views: [ViewTopic: View] = [:]
     /// The newest state that any view has shown. No server may answer from an older one.
-    var position: HistoryPosition = HistoryPosition()
+    var position: HistoryPosition = .init()
     var saveDue: Instant?
     var savedAt: Instant = .start
     var directives: [Directive] = []
@@ -139,7 +139,7 @@ public struct KnownViews: Sendable {
             if self.hasServer, self.views.values[place].failures == 0 { return .failed(.noServers) }
         }
         self.views.values[place].isRestored = false
-        let view: ReadView = ReadView(
+        let view: ReadView = .init(
             state, lastContact: age.lastContact(at: now), knownLeader: age.knowsLeader(at: now))
         return .found(TopicView(view: view, wasThere: true, unconfirmed: age.unconfirmed(at: now)))
     }
@@ -271,7 +271,7 @@ public struct KnownViews: Sendable {
         at now: Instant
     ) {
         // The answer may have waited for long, for example while this process stood still.
-        let reported: ViewAge = ViewAge(
+        let reported: ViewAge = .init(
             confirmed: sent + min(Nanoseconds(answer.heldNs), now.since(sent)),
             serverContact: Nanoseconds(answer.lastContactNs), knewLeader: answer.knownLeader)
         let age: ViewAge = view.shown?.age.joined(with: reported) ?? reported
@@ -304,7 +304,7 @@ public struct KnownViews: Sendable {
 
     private mutating func ask(about topic: ViewTopic, after pause: Nanoseconds = .zero, at now: Instant) {
         guard self.hasServer, let view = self.views[topic] else { return }
-        var request: PeerRequest = PeerRequest()
+        var request: PeerRequest = .init()
         request.view.kind = view.asked.kind
         request.view.key = .init(view.asked.key)
         request.view.digest = .init(view.digest)
@@ -316,7 +316,7 @@ public struct KnownViews: Sendable {
         // Alias checks follow nodes. They fail if nothing confirms the view, and a server without a leader renews no lease.
         if case .node = topic { wait = min(wait, .seconds(30)) }
         request.view.waitMs = view.isFollowed ? UInt32(clamping: wait.rawValue / 1_000_000) : 0
-        let question: ViewQuestion = ViewQuestion(
+        let question: ViewQuestion = .init(
             number: self.nextNumber(), topic: topic, request: request, pause: pause,
             timeout: wait + .seconds(10), shared: view.shared)
         self.views[topic]?.question = (question.number, now + pause)
@@ -350,17 +350,17 @@ public struct KnownViews: Sendable {
         guard let first = topics.first else { return }
         if topics.count == 1 { return self.ask(about: first, at: now) }
         let number: UInt64 = self.nextNumber()
-        var request: PeerRequest = PeerRequest()
+        var request: PeerRequest = .init()
         request.view.applied = self.position.applied.rawValue
         request.view.compared = topics.map { topic in
-            var hash: PeerViewHash = PeerViewHash()
+            var hash: PeerViewHash = .init()
             (hash.kind, hash.key) = (topic.kind, .init(topic.key))
             if let view = self.views[topic] { (hash.digest, hash.index) = (.init(view.digest), view.index) }
             return hash
         }
         for topic in topics { self.views[topic]?.question = (number, now) }
         self.comparison = number
-        let question: ViewQuestion = ViewQuestion(
+        let question: ViewQuestion = .init(
             number: number, topic: first, request: request, pause: .zero, timeout: self.settings.wait + .seconds(10),
             shared: self.views[first]?.shared ?? SharedRows(), compared: topics)
         self.directives.append(.ask(question))

@@ -140,7 +140,7 @@ public actor ViewCache {
         let entry = self.entries[topic]
         let known: [Version] = entry.map { [$0.newest] + $0.older.map(\.version) } ?? []
         let older = digest.isEmpty ? nil : known.first { $0.digest == digest }
-        let step: Step = Step(
+        let step: Step = .init(
             topic: topic, digests: [older?.digest ?? [], version.digest], applied: version.part.appliedIndex)
         if let made = self.differences.value(for: step) { return made }
         let made = version.part.difference(from: older?.part, bytesMax: self.settings.differenceBytesMax)

@@ -64,7 +64,7 @@ enum CallerHandlers {
 
 /// After the change of a common policy, thousands of agents ask at once. The other processors stay free for leases and requests.
 private actor OneProcessor {
-    static let shared: OneProcessor = OneProcessor()
+    static let shared: OneProcessor = .init()
 
     /// Nil if the task was cancelled while it waited.
     func run<Value: Sendable>(_ work: @Sendable () -> Value) -> Value? { Task.isCancelled ? nil : work() }

@@ -123,7 +123,7 @@ final class AnswerCache: Sendable {
 
     func answer(_ key: Key, for asker: DNSAsker, in registry: Registry, make: () -> PreparedAnswer) -> PreparedAnswer {
         if self.limit <= 0 { return make() }
-        let stamp: Stamp = Stamp(key.kind, in: registry, isWhole: asker.hasWholeState && key.datacenter == nil)
+        let stamp: Stamp = .init(key.kind, in: registry, isWhole: asker.hasWholeState && key.datacenter == nil)
         var key: Key = key
         key.rights = asker.caller.catalogRights
         if let found = self.entries.withLock({ $0.value(for: key) }), found.stamp == stamp { return found.answer }

@@ -121,7 +121,7 @@ extension ResponderWork {
         (key.datacenter, key.isTranslated) = (self.place?.name, self.translates)
         let prepared: PreparedAnswer = self.cache.answer(key, for: self.asker, in: self.registry) {
             var work: ResponderWork = self
-            let hidden: HiddenRows = HiddenRows()
+            let hidden: HiddenRows = .init()
             work.asker.hidden = hidden
             var made: PreparedAnswer = make(work)
             made.hidesRows = hidden.areSome

@@ -19,7 +19,7 @@ public final class CachedBody: Sendable {
     /// Pays for the bodies that several callers read. So no caller pays for another one that reads slowly.
     private static let severalCallers = Owner(address: "several callers")
 
-    private static let process: String = String(UInt128.random(in: .min ... .max), radix: 36)
+    private static let process: String = .init(UInt128.random(in: .min ... .max), radix: 36)
     private static let count: Atomic<UInt64> = Atomic(0)
 
     /// - Parameter compressed: nil to compress it when a client needs it.

@@ -150,7 +150,7 @@ public final class HeldParts: Sendable {
     }
 
     private static func request(_ method: String, _ id: String) -> PeerHTTPRequest {
-        var request: PeerHTTPRequest = PeerHTTPRequest()
+        var request: PeerHTTPRequest = .init()
         (request.method, request.target) = (method, id)
         return request
     }

@@ -44,7 +44,7 @@ public struct GossipState: Sendable, Equatable, Codable {
     }
 
     var tags: PackedValue {
-        var reader: PackedReader = PackedReader(self.meta, at: 1, mostValues: 512)
+        var reader: PackedReader = .init(self.meta, at: 1, mostValues: 512)
         return (self.meta.first == 255 ? try? reader.next() : nil) ?? .null
     }
 
@@ -87,7 +87,7 @@ public struct GossipMember: Sendable {
         (self.own, self.servers, self.random) = (former, servers, SplitMix64(seed: seed))
         self.own.incarnation = incarnation
         guard !former.hasMoved, case .map(let tags) = former.tags else { return }
-        let mark: PackedValue.Entry = PackedValue.Entry(
+        let mark: PackedValue.Entry = .init(
             PackedValue(GossipState.movedTag), PackedValue(SeraiVersion.number))
         // A former server is a client agent now. Consul would add it to its Raft configuration again.
         let role: PackedValue.Entry = .init(PackedValue("role"), PackedValue("node"))
@@ -97,7 +97,7 @@ public struct GossipMember: Sendable {
     public mutating func receive(_ message: [UInt8], from sender: GossipAddress) -> [Outgoing] {
         guard let kind = message.first.flatMap({ GossipKind(rawValue: $0) }) else { return [] }
         if kind == .user { return self.handOn(message, about: "") }
-        var reader: PackedReader = PackedReader(message, at: 1, mostValues: 64)
+        var reader: PackedReader = .init(message, at: 1, mostValues: 64)
         guard let value = try? reader.next() else { return [] }
         switch kind {
         case .ping: return self.answer(ping: value).map { [(sender, $0)] } ?? []
@@ -132,7 +132,7 @@ public struct GossipMember: Sendable {
 
     /// - Returns: true if the rumor about this member is wrong, and needed a higher number.
     private mutating func deny(_ rumor: PackedValue, isAlive: Bool) -> Bool {
-        let number: UInt32 = UInt32(clamping: rumor["Incarnation"].number)
+        let number: UInt32 = .init(clamping: rumor["Incarnation"].number)
         let isTrue: Bool = isAlive && number == self.own.incarnation && rumor["Meta"].bytes == self.own.meta
         guard number >= self.own.incarnation, !isTrue, number < .max else { return false }
         self.own.incarnation = number + 1

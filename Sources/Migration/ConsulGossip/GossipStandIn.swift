@@ -97,7 +97,7 @@ public final class GossipStandIn: Sendable {
         let others: Int = self.connections.add(1, ordering: .relaxed).oldValue
         channel.closeFuture.whenComplete { _ in self.connections.subtract(1, ordering: .relaxed) }
         guard others < Self.mostConnections else { return channel.close() }
-        let reader: GossipStream = GossipStream(self.wire) { result in
+        let reader: GossipStream = .init(self.wire) { result in
             guard case .success(let (kind, values)) = result, let head = values.first else { return nil }
             return self.member.withLock { member in
                 if kind == GossipKind.ping.rawValue { return member.answer(ping: head) }

@@ -76,7 +76,7 @@ final class GossipStream: ChannelInboundHandler, @unchecked Sendable {
         let channel: any Channel = try await ClientBootstrap(group: group).connectTimeout(.seconds(3))
             .channelOption(.autoRead, value: false).connect(to: try SocketAddress(address)).get()
         let answer: EventLoopPromise<Message> = channel.eventLoop.makePromise()
-        let reader: GossipStream = GossipStream(wire) { result in
+        let reader: GossipStream = .init(wire) { result in
             answer.completeWith(result.mapError { $0 })
             return nil
         }

@@ -51,12 +51,12 @@ public struct GossipWire: Sendable {
         // UDP has a checksum of its own.
         case .checksummed?: return self.parts(of: rest.dropFirst(4), depth: depth + 1, room: &room)
         case .compressed?:
-            var reader: PackedReader = PackedReader(Array(rest), mostValues: 16)
+            var reader: PackedReader = .init(Array(rest), mostValues: 16)
             let plain: [UInt8]? = (try? reader.next()).flatMap { decompressLZW($0["Buf"].bytes, atMost: room) }
             room -= plain?.count ?? room
             return self.parts(of: (plain ?? [])[...], depth: depth + 1, room: &room)
         case .compound?:
-            let count: Int = Int(rest.popFirst() ?? 0)
+            let count: Int = .init(rest.popFirst() ?? 0)
             var (lengths, found): (ArraySlice<UInt8>, [[UInt8]]) = (rest.prefix(2 * count), [])
             rest = rest.dropFirst(2 * count)
             while let high = lengths.popFirst(), let low = lengths.popFirst(), Int(high) << 8 | Int(low) <= rest.count {
@@ -73,7 +73,7 @@ public struct GossipWire: Sendable {
 
     func stream(_ message: [UInt8]) -> [UInt8] {
         if self.keys.isEmpty { return message }
-        let length: UInt32 = UInt32(1 + SealedBox.overhead + message.count)
+        let length: UInt32 = .init(1 + SealedBox.overhead + message.count)
         let head: [UInt8] = [GossipKind.encrypted.rawValue] + withUnsafeBytes(of: length.bigEndian) { Array($0) }
         return head + self.seal(message, place: head)
     }
@@ -96,14 +96,14 @@ public struct GossipWire: Sendable {
             plain = opened
         }
         if plain.first == GossipKind.compressed.rawValue {
-            var reader: PackedReader = PackedReader(plain, at: 1, mostValues: 16)
+            var reader: PackedReader = .init(plain, at: 1, mostValues: 16)
             guard let inner = decompressLZW(try reader.next()["Buf"].bytes, atMost: Self.largestStream) else {
                 throw .malformed("the message can't be decompressed")
             }
             plain = inner
         }
         guard let kind = plain.first else { throw .malformed("the message is empty") }
-        var reader: PackedReader = PackedReader(plain, at: 1)
+        var reader: PackedReader = .init(plain, at: 1)
         var values: [PackedValue] = [try reader.next()]
         guard kind == GossipKind.pushPull.rawValue else { return (kind, values) }
         for _ in 0..<values[0]["Nodes"].number { values.append(try reader.next()) }

@@ -82,7 +82,7 @@ public struct ConsulCatalog: Sendable {
             self.leftOut.add("Nodes of peers and of other partitions, with their services", name)
             return nil
         }
-        let row: Node = Node(
+        let row: Node = .init(
             id: node.text("ID"), name: name, address: node.text("Address"), datacenter: node.text("Datacenter"),
             taggedAddresses: StringMap(node.textMap("TaggedAddresses")), meta: StringMap(node.textMap(meta)),
             createIndex: node.number("CreateIndex"), modifyIndex: node.number("ModifyIndex"))
@@ -99,7 +99,7 @@ public struct ConsulCatalog: Sendable {
         }
         do throws(JSONError) {
             guard json.isInDefaultScope() else { throw JSONError("it is in another namespace") }
-            var row: ServiceInstance = ServiceInstance(
+            var row: ServiceInstance = .init(
                 try LogService(JSONFields(json.withoutEmptyFields, type: "service")), node: node)
             if row.name.isEmpty { throw JSONError("it has no name") }
             if row.id.isEmpty { row.id = row.name }

@@ -13,15 +13,15 @@ public struct ConsulState: Sendable {
     public private(set) var index: UInt64 = 0
     /// When the backup was made, in nanoseconds since 1970. Nil if it does not say.
     public private(set) var made: UInt64?
-    public private(set) var catalog: ConsulCatalog = ConsulCatalog()
+    public private(set) var catalog: ConsulCatalog = .init()
     /// This registry has only keys.
-    public private(set) var keys: Registry = Registry()
+    public private(set) var keys: Registry = .init()
     public private(set) var keyCount: Int = 0
     /// The bytes of all keys and values.
     public private(set) var keyBytes: Int = 0
     public var records: [ConsulRecord.Kind: [JSONValue]] = [:]
     /// The reader's omissions and remarks.
-    private(set) var notes: ImportReport = ImportReport()
+    private(set) var notes: ImportReport = .init()
     private var recordBytes: Int = 0
 
     /// As JSON, all records but keys and the catalog may have this many bytes. In memory they take several times as many.
@@ -61,7 +61,7 @@ public struct ConsulState: Sendable {
     }
 
     private mutating func add(key record: PackedValue, _ seeing: ((KVEntry) -> Void)?) {
-        let entry: KVEntry = KVEntry(
+        let entry: KVEntry = .init(
             key: ByteKey(record["Key"].bytes), value: record["Value"].bytes, flags: record["Flags"].number,
             lockIndex: record["LockIndex"].number, session: record["Session"].text,
             createIndex: record["CreateIndex"].number, modifyIndex: max(record["ModifyIndex"].number, 1))
@@ -105,7 +105,7 @@ public enum BackupContent: Sendable {
     /// - Parameter seeing: gets each of Consul's keys, which is not kept then.
     /// - Throws: `ClusterError.refused` for a damaged archive, and the errors of the source.
     public init(reading archive: @escaping ByteSource, seeing: ((KVEntry) -> Void)? = nil) async throws {
-        let unpacker: Unpacker = Unpacker(archive)
+        let unpacker: Unpacker = .init(archive)
         var piece: ByteBuffer? = try await unpacker.next()
         guard let first = piece?.readableBytesView.first, RecordReader.recognizes(first) else {
             self = .serai(SnapshotPackage.pieces(piece) { try await unpacker.next() })

@@ -28,7 +28,7 @@ extension Translation {
     }
 
     private mutating func translate(policy record: JSONValue) {
-        var policy: StoredAccessPolicy = StoredAccessPolicy()
+        var policy: StoredAccessPolicy = .init()
         policy.id = record.text("ID").lowercased()
         // Serai has these two itself, with the rights of its own routes.
         if policy.id.hasPrefix(ReservedID.prefix) {
@@ -78,7 +78,7 @@ extension Translation {
     }
 
     private mutating func translate(role record: JSONValue) {
-        var role: AccessRole = AccessRole()
+        var role: AccessRole = .init()
         (role.id, role.name) = (record.text("ID").lowercased(), record.text("Name"))
         role.description = record.text("Description")
         do throws(JSONError) {
@@ -119,7 +119,7 @@ extension Translation {
 
     private mutating func translate(token record: JSONValue) {
         let secret: String = record.text("SecretID")
-        var token: AccessToken = AccessToken()
+        var token: AccessToken = .init()
         let written: String = record.text("AccessorID")
         // Tokens from before Consul 1.4 may have no accessor.
         let made: String = secret == AccessToken.anonymousSecret ? ReservedID.anonymous : self.id(for: "token", secret)
@@ -146,7 +146,7 @@ extension Translation {
         if record.text("Type") == "management", record.text("AccessorID").isEmpty {
             token.grants.policies = [ReservedID.globalManagement]
         } else if !record.text("Rules").isEmpty {
-            var policy: StoredAccessPolicy = StoredAccessPolicy()
+            var policy: StoredAccessPolicy = .init()
             (policy.id, policy.name) = (self.id(for: "policy", token.id), "legacy-\(token.id)")
             policy.rules = Self.modern(record.text("Rules"))
             self.add(policy, from: record)

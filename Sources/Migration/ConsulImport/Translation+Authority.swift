@@ -13,7 +13,7 @@ extension Translation {
             let active = roots.last(where: { $0.flag("Active") })
         else { return }
         let former: FormerAuthority = self.formerAuthority(config, active, older: roots.filter { !$0.flag("Active") })
-        let now: UnixSeconds = UnixSeconds(Int64(self.target.now / 1_000_000_000))
+        let now: UnixSeconds = .init(Int64(self.target.now / 1_000_000_000))
         let stored: MeshAuthorityState? = self.target.present
             .document(MeshAuthorityState.kind, MeshAuthorityState.name).value
             .flatMap { try? MeshAuthorityState(json: $0.body) }
@@ -52,7 +52,7 @@ extension Translation {
     }
 
     private func formerAuthority(_ config: JSONValue, _ active: JSONValue, older: [JSONValue]) -> FormerAuthority {
-        var former: FormerAuthority = FormerAuthority()
+        var former: FormerAuthority = .init()
         let written: JSONValue = config[field: "Config"]
         former.trustDomain = MeshAuthority.trustDomain(ofCluster: config.text("ClusterID").asciiLowercased)
         former.settings = Self.settings(written)
@@ -74,7 +74,7 @@ extension Translation {
 
     /// Consul reads these in any spelling. Settings that Serai would refuse give way to its defaults.
     private static func settings(_ config: JSONValue) -> MeshAuthoritySettings {
-        var settings: MeshAuthoritySettings = MeshAuthoritySettings()
+        var settings: MeshAuthoritySettings = .init()
         guard let fields = try? JSONFields(config, type: "config", snake: true) else { return settings }
         let lives: [(String, WritableKeyPath<MeshAuthoritySettings, Int64>)] = [
             ("LeafCertTTL", \.leafLife), ("IntermediateCertTTL", \.intermediateLife), ("RootCertTTL", \.rootLife),

@@ -64,7 +64,7 @@ extension Translation {
         let name: String = json.text("Name")
         if kind == .serviceIntentions {
             self.report.leftOut.add("Intentions, whose destination denies all callers instead: \(why)", name)
-            let denial: Intention = Intention(source: Intention.anyone, destination: name, rule: .action(.deny))
+            let denial: Intention = .init(source: Intention.anyone, destination: name, rule: .action(.deny))
             return try? ConfigEntry.holding([denial], toward: name, replacing: nil)
         }
         var fields: [String: JSONValue] = json.fields.filter { ["Kind", "Name"].contains($0.key) }

@@ -30,7 +30,7 @@ public struct Translation: Sendable {
 
         /// Makes a target for a report alone.
         public init(now: UInt64) {
-            let sealer: Sealer = Sealer(key: SecretBytes((0..<32).map { _ in UInt8.random(in: .min ... .max) }))
+            let sealer: Sealer = .init(key: SecretBytes((0..<32).map { _ in UInt8.random(in: .min ... .max) }))
             self.init(present: Registry(), sealer: sealer, datacenter: "", now: now)
         }
     }
@@ -252,7 +252,7 @@ extension Translation {
                 if case .number(let text) = value { Double(text) ?? 0 } else { 0 }
             }
             let found: JSONValue = record[field: "Coord"]
-            let coordinate: Coordinate = Coordinate(
+            let coordinate: Coordinate = .init(
                 vector: found[field: "Vec"].elements.map(numbers), error: numbers(found[field: "Error"]),
                 adjustment: numbers(found[field: "Adjustment"]), height: numbers(found[field: "Height"]))
             guard coordinate.isSensible, var document = registry.writing(coordinate, ofNode: record.text("Node")) else {
@@ -262,7 +262,7 @@ extension Translation {
             registry.load(document)
         }
         guard let record = self.state.records[.autopilot]?.last else { return }
-        var settings: AutopilotSettings = AutopilotSettings()
+        var settings: AutopilotSettings = .init()
         let day: UInt64 = Nanoseconds.seconds(86_400).rawValue
         settings.cleanupDeadServers = record.flag("CleanupDeadServers")
         settings.lastContactThreshold = Nanoseconds(min(record.number("LastContactThreshold"), day))

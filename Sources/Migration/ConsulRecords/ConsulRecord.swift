@@ -49,7 +49,7 @@ public struct ConsulRecord: Sendable {
             }
             guard self.kind == .entry else { return JSONValue(self.value, field: "") }
             do throws(PackedReader.Failure) {
-                var reader: PackedReader = PackedReader(self.value.bytes)
+                var reader: PackedReader = .init(self.value.bytes)
                 let kind: PackedValue = try reader.next()
                 var entry: PackedValue = try reader.next()["Entry"]
                 if case .raw(let bytes) = entry {

@@ -38,7 +38,7 @@ public struct RecordReader: Sendable {
         var records: [ConsulRecord] = []
         var offset: Int = 0
         while offset < self.buffer.count {
-            var reader: PackedReader = PackedReader(self.buffer, at: offset)
+            var reader: PackedReader = .init(self.buffer, at: offset)
             do throws(PackedReader.Failure) {
                 let first: PackedValue = try reader.next()
                 if self.lastIndex == nil {

@@ -18,7 +18,7 @@ extension Registrations {
 extension ConsulFolder {
     /// - Parameter unreadable: gets the files that are left out, with the reason.
     public func registrations(unreadable: (String) -> Void) throws(TakeoverFailure) -> Registrations {
-        var found: Registrations = Registrations()
+        var found: Registrations = .init()
         func each(_ folder: String, _ take: (JSONFields, _ path: String) throws(JSONError) -> Void)
             throws(TakeoverFailure)
         {
@@ -96,7 +96,7 @@ extension ConsulFolder {
             in: "checks", before.checks, by: registrations.checks, id: \.effectiveID,
             stored: { $0.fields["Check"]?.fields["CheckID"]?.text }, { Self.json($0, node: node) })
         for (id, report) in registrations.reports where report != before.reports[id] {
-            let json: JSONValue = JSONValue([
+            let json: JSONValue = .init([
                 "CheckID": .string(id), "Status": .string(report.status), "Output": .string(report.output),
                 "Expires": .number("\(report.expiresAt / 1_000_000_000)"),
             ])

@@ -62,7 +62,7 @@ public struct ConsulFolder: Sendable {
     }
 
     static func write(_ bytes: [UInt8], to file: String) throws(TakeoverFailure) {
-        let folder: String = String(file[..<(file.lastIndex(of: "/") ?? file.endIndex)])
+        let folder: String = .init(file[..<(file.lastIndex(of: "/") ?? file.endIndex)])
         try? FileManager.default.createDirectory(
             atPath: folder, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
         do throws(CertificatesError) { try SecretFile.write(bytes, to: file) } catch {
@@ -93,7 +93,7 @@ public struct ConsulFolder: Sendable {
     /// True if Consul has run after the takeover. That may be a mistake, so its old registrations must not replace Serai's.
     public func hasNewerFiles() throws(TakeoverFailure) -> Bool {
         if self.needsTakeover { return false }
-        let text: String = String(decoding: try Self.read(self.takenFile), as: UTF8.self)
+        let text: String = .init(decoding: try Self.read(self.takenFile), as: UTF8.self)
         return try self.lastChange() > Int(text.filter { !$0.isWhitespace }) ?? 0
     }
 

@@ -38,7 +38,7 @@ public struct CatalogPlan: Sendable {
         public init() {}
     }
 
-    public private(set) var memory: Memory = Memory()
+    public private(set) var memory: Memory = .init()
     public private(set) var copies: [LogCopy] = []
     /// The pushes: one list for each node, in order.
     public private(set) var pushes: [[Push]] = []
@@ -110,7 +110,7 @@ public struct CatalogPlan: Sendable {
         for service in self.serai.services(onNode: name) where theirs.services[ConsulNode.key(service.id)] == nil {
             commands.append(Self.removal(name) { $0.serviceID = service.id })
         }
-        var register: LogCommand = LogCommand()
+        var register: LogCommand = .init()
         register.register.node = theirs.markedRow.message
         register.register.node.datacenter = datacenter
         if theirs.row.id.isEmpty { register.register.node.id = node?.id ?? "" }
@@ -141,7 +141,7 @@ public struct CatalogPlan: Sendable {
     }
 
     private static func removal(_ node: String, _ fill: (inout LogDeregister) -> Void) -> LogCommand {
-        var command: LogCommand = LogCommand()
+        var command: LogCommand = .init()
         command.deregister.node = node
         fill(&command.deregister)
         return command
@@ -150,7 +150,7 @@ public struct CatalogPlan: Sendable {
     /// An agent that takes over the node changes its row. The copy is dropped then.
     private mutating func copy(_ commands: [LogCommand], to name: String, _ node: Node?) {
         if commands.isEmpty { return }
-        var unchanged: LogUnchanged = LogUnchanged()
+        var unchanged: LogUnchanged = .init()
         (unchanged.name, unchanged.index) = (name, node?.modifyIndex ?? 0)
         if self.copies.last?.commands.count ?? .max >= 128 { self.copies.append(LogCopy()) }
         self.copies[self.copies.count - 1].conditions.append(unchanged)
@@ -193,12 +193,12 @@ public struct CatalogPlan: Sendable {
         var services: [ServiceInstance] = self.serai.services(onNode: node.name).filter { $0.id != "consul" }
         for (place, service) in services.enumerated() where service.enableTagOverride {
             guard let found = theirs?.services[ConsulNode.key(service.id)], found.enableTagOverride else { continue }
-            let key: ByteKey = ByteKey("\(node.name)/\(service.id)")
+            let key: ByteKey = .init("\(node.name)/\(service.id)")
             self.memory.tags[key] = found.tags == service.tags ? found.tags : tags[key]
             // Serai's tags are the old ones, so somebody has overridden them in Consul.
             guard found.tags != service.tags, tags[key] ?? service.tags == service.tags else { continue }
             services[place].tags = found.tags
-            var command: LogCommand = LogCommand()
+            var command: LogCommand = .init()
             (command.register.node.name, command.register.skipNodeUpdate) = (node.name, true)
             command.register.service = services[place].message
             commands.append(command)
@@ -210,7 +210,7 @@ public struct CatalogPlan: Sendable {
         ]
         var pushes: [Push] = []
         func register(_ row: String, _ version: [UInt64], _ more: [String: JSONValue]) {
-            let body: JSONValue = JSONValue(base.merging(more) { $1 })
+            let body: JSONValue = .init(base.merging(more) { $1 })
             pushes.append(Push(path: "register", body: body, subject: "\(node.name)/\(row)", version: version))
         }
         let checks: [HealthCheck] = self.pushedChecks(of: node.name) + self.failure(of: node.name, theirs?.gossipCheck)

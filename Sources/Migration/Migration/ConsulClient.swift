@@ -35,7 +35,7 @@ public struct ConsulAccess: Sendable, Equatable, Codable {
     }
 
     func sealed(_ secrets: TokenSecrets) throws(ClusterError) -> String {
-        let json: String = String(decoding: (try? JSONEncoder().encode(self)) ?? Data(), as: UTF8.self)
+        let json: String = .init(decoding: (try? JSONEncoder().encode(self)) ?? Data(), as: UTF8.self)
         return try secrets.seal(json, "the token for Consul", context: MigrationRecord.kind)
     }
 
@@ -80,7 +80,7 @@ public final class ConsulClient: Sendable {
     public init(addresses: [String], access: ConsulAccess) throws(ConsulFailure) {
         (self.addresses, self.access) = (addresses, access)
         self.servers = Mutex(ConsulServers(count: addresses.count))
-        var settings: WebClient.Settings = WebClient.Settings()
+        var settings: WebClient.Settings = .init()
         settings.connectTimeout = .seconds(2)
         settings.serverName = access.serverName.isEmpty ? nil : access.serverName
         do {
@@ -276,7 +276,7 @@ public final class ConsulClient: Sendable {
     }
 
     private static func head(of response: WebResponse) -> PeerHTTPResponse {
-        var answer: PeerHTTPResponse = PeerHTTPResponse()
+        var answer: PeerHTTPResponse = .init()
         answer.status = UInt32(clamping: response.status.code)
         answer.headers = response.headers.all.filter { field in
             ["x-consul-", "content-type", "location", "x-cache", "age", "retry-after"].contains {

@@ -60,14 +60,14 @@ struct MigrationRecord: Sendable, Equatable, Codable {
     }
 
     var document: Document {
-        let encoder: JSONEncoder = JSONEncoder()
+        let encoder: JSONEncoder = .init()
         encoder.outputFormatting = .sortedKeys
         return Document(kind: Self.kind, name: Self.name, body: Array((try? encoder.encode(self)) ?? Data()))
     }
 
     /// The condition that this record is unchanged. With it, a copy of a deposed leader can't arrive after the finish.
     var unchanged: LogUnchanged {
-        var condition: LogUnchanged = LogUnchanged()
+        var condition: LogUnchanged = .init()
         (condition.kind, condition.name, condition.index) = (Self.kind, Self.name, self.modifyIndex)
         return condition
     }

@@ -67,7 +67,7 @@ public struct MigrationRoutes: Sendable {
     }
 
     static func answer(_ value: some Encodable) -> APIResponse {
-        let encoder: JSONEncoder = JSONEncoder()
+        let encoder: JSONEncoder = .init()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         return APIResponse(content: .json, body: ByteBuffer(bytes: (try? encoder.encode(value)) ?? Data()))
     }
@@ -264,7 +264,7 @@ extension ServerMigration {
     func status(isFresh: Bool) async -> MigrationStatus {
         let mirror: Mirror? = self.state.withLock { $0.mirror }
         if isFresh { await mirror?.catchUp(within: .seconds(4)) }
-        var status: MigrationStatus = MigrationStatus()
+        var status: MigrationStatus = .init()
         guard let record = self.cluster.currentView?.reading({ MigrationRecord(in: $0) }) else { return status }
         (status.phase, status.addresses) = (record.phase, record.addresses)
         status.primary = record.federation?.primary

@@ -232,12 +232,12 @@ final class Mirror: Sendable {
         if state.index + 10_000_000 >= record.indexFloor {
             var raised: MigrationRecord = record
             (raised.indexFloor, raised.consulIndex) = (state.indexFloor, state.index)
-            var copy: LogCopy = LogCopy()
+            var copy: LogCopy = .init()
             (copy.indexFloor, copy.commands) = (state.indexFloor, [DocumentStore.putting(raised.document)])
             raised.modifyIndex = try await self.propose(copy, record).index
             record = raised
         }
-        let target: Translation.Target = Translation.Target(
+        let target: Translation.Target = .init(
             present: try await self.newest().registry, sealer: self.sealer,
             datacenter: self.cluster.identity.datacenter,
             now: SystemClock.wallTime())
@@ -322,7 +322,7 @@ final class Mirror: Sendable {
     /// - Throws: `Outdated` if a condition of the copy does not hold.
     @discardableResult
     func propose(_ copy: LogCopy, _ record: MigrationRecord) async throws -> LogResult {
-        var command: LogCommand = LogCommand()
+        var command: LogCommand = .init()
         command.copy = copy
         command.copy.conditions.append(record.unchanged)
         let result: LogResult = try await self.cluster.propose(

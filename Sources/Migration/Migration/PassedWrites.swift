@@ -25,7 +25,7 @@ struct PassedWrites: Sendable, Codable {
 
     /// - Parameter answer: nil before Consul has answered.
     mutating func add(_ request: APIRequest, _ answer: PeerHTTPResponse?) {
-        let subject: String = String(
+        let subject: String = .init(
             decoding: request.path.dropFirst(4).prefix { $0 != UInt8(ascii: "/") }, as: UTF8.self)
         if subject == "kv" {
             self.add(key: Array(request.rest), isTree: request.query.has("recurse"))

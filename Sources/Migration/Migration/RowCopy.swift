@@ -13,7 +13,7 @@ import Units
 struct RowCopy {
     private(set) var copies: [LogCopy] = []
     private var commands: [LogCommand] = []
-    private var rows: Registry = Registry()
+    private var rows: Registry = .init()
     private var bytes: Int = 0
 
     private static let batchBytes: Int = 256 * 1024
@@ -80,7 +80,7 @@ struct RowCopy {
     }
 
     private mutating func add(_ fill: (inout LogCommand) -> Void) {
-        var command: LogCommand = LogCommand()
+        var command: LogCommand = .init()
         fill(&command)
         self.commands.append(command)
         self.add(bytes: command.kvDelete.key.count) { _ in }
@@ -94,7 +94,7 @@ struct RowCopy {
 
     private mutating func endBatch() {
         if self.bytes == 0 { return }
-        var copy: LogCopy = LogCopy()
+        var copy: LogCopy = .init()
         (copy.commands, copy.rows) = (self.commands, .init(self.rows.encodedRows(.restorable)))
         self.copies.append(copy)
         (self.commands, self.rows, self.bytes) = ([], Registry(), 0)
@@ -159,7 +159,7 @@ extension Comparison {
     /// - Parameters: each side has the fields of its rows, by their names.
     init(_ kind: String, consul: [(ByteKey, [[UInt8]])], serai: [(ByteKey, [[UInt8]])]) {
         func digest(_ fields: [[UInt8]]) -> SHA256.Digest {
-            var hash: SHA256 = SHA256()
+            var hash: SHA256 = .init()
             for field in fields {
                 withUnsafeBytes(of: UInt64(field.count).bigEndian) { hash.update($0) }
                 field.withUnsafeBytes { hash.update($0) }

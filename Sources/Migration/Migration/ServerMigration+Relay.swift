@@ -52,7 +52,7 @@ extension ServerMigration: Relay {
         case .restore:
             // An election in Consul must not make a second owner. Only the operator knows that it is lost.
             if !self.state.withLock({ $0.isReachable }), request.query.has("consul-is-lost") { return nil }
-            var refusal: APIError = APIError(
+            var refusal: APIError = .init(
                 409,
                 "Consul at \(record.addresses.joined(separator: ", ")) owns the data until serai migrate finish: restore there"
                     + ". If it is lost for good and no longer responds, add -consul-is-lost")
@@ -182,7 +182,7 @@ extension ServerMigration: Relay {
         fields["node"] = .string(node)
         let end: Instant = SystemClock.now() + .seconds(2)
         while true {
-            let body: ByteBuffer = ByteBuffer(bytes: JSONValue(fields).encoded())
+            let body: ByteBuffer = .init(bytes: JSONValue(fields).encoded())
             let answer: PeerHTTPResponse = try await self.send(
                 request, request.target, body: body, record, api, timeout: api.settings.writeTimeout)
             let checks: [HealthCheck] = self.cluster.currentView?.reading { $0.checks(onNode: node).value } ?? []

@@ -125,7 +125,7 @@ struct AgentProcess: Sendable {
 
     /// A process that only waits for its parent has one thread, and no files.
     static func isRunning(_ id: pid_t) -> Bool {
-        let status: String = String(decoding: (try? UserFiles.read("/proc/\(id)/status")) ?? [], as: UTF8.self)
+        let status: String = .init(decoding: (try? UserFiles.read("/proc/\(id)/status")) ?? [], as: UTF8.self)
         return !status.isEmpty && !(status.contains("State:\tZ") && status.contains("Threads:\t1\n"))
     }
 }

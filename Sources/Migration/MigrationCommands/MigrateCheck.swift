@@ -43,7 +43,7 @@ struct Findings: Encodable {
                 let state: ConsulState = try await client.state(seeing: { _ in }) { count in
                     progress.withLock { $0.add(count) }
                 }
-                let translation: Translation = Translation(state, for: .init(now: SystemClock.wallTime()))
+                let translation: Translation = .init(state, for: .init(now: SystemClock.wallTime()))
                 (self.obstacles, self.report) = (translation.meshObstacle.map { [$0] } ?? [], translation.report)
                 if let obstacle = translation.dataplaneObstacle { refusals.append(obstacle) }
                 if let obstacle = translation.extensionObstacle { refusals.append(obstacle) }
@@ -71,7 +71,7 @@ struct Findings: Encodable {
 }
 
 struct MigrateCheck: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration: CommandConfiguration = .init(
         commandName: "check", abstract: "Says what comes along from Consul, what does not, and what needs a look",
         discussion: """
             Changes nothing, and needs no Serai cluster. Exit status: 0 if everything comes along, 2 if something is left out or \

@@ -7,7 +7,7 @@ import Terminal
 import Units
 
 public struct MigrateCommand: AsyncParsableCommand {
-    public static let configuration: CommandConfiguration = CommandConfiguration(
+    public static let configuration: CommandConfiguration = .init(
         commandName: "migrate", abstract: "Moves from a running Consul to Serai, one machine at a time",
         discussion:
             "The order is: check, start, node on each machine, finish, service on each machine. Until finish, Consul owns the data.",
@@ -55,7 +55,7 @@ struct ConsulOptions: ParsableArguments {
             throw CommandFailure(
                 "Error! -consul-client-cert and -consul-client-key belong together: give both or neither")
         }
-        var access: ConsulAccess = ConsulAccess()
+        var access: ConsulAccess = .init()
         do throws(FileFailure) {
             let pem = { (path: String?) throws(FileFailure) -> String in
                 guard let path else { return "" }

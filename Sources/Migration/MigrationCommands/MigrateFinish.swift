@@ -10,7 +10,7 @@ import Units
 private let isInterrupted: Atomic<Bool> = .init(false)
 
 struct MigrateFinish: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration: CommandConfiguration = .init(
         commandName: "finish", abstract: "Makes Serai the owner of all data. It can't be rolled back",
         discussion: """
             Refuses while Consul has client agents or other writers. Then it holds writes for a moment, copies the rest, compares \
@@ -33,7 +33,7 @@ struct MigrateFinish: AsyncParsableCommand {
     var isConsulLost: Bool = false
 
     func run() async throws {
-        let wish: FinishRequest = FinishRequest(
+        let wish: FinishRequest = .init(
             id: .random(in: 1 ... .max), watchMilliseconds: try Self.milliseconds(self.watch, "-watch"),
             pauseMilliseconds: try Self.milliseconds(self.pause, "-max-pause"), leavesOut: self.leavesOut)
         let client: APIClient = try self.api.client()

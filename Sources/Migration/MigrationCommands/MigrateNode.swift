@@ -23,7 +23,7 @@ import Terminal
 import Units
 
 struct MigrateNode: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration: CommandConfiguration = .init(
         commandName: "node", abstract: "Puts Serai in the place of this machine's Consul agent, or back",
         discussion: """
             Run it as root. Serai gets the arguments, the configuration and the user of Consul's agent, and its services, checks \
@@ -115,7 +115,7 @@ struct MigrateNode: AsyncParsableCommand {
     }
 
     private func say(_ text: String, _ node: String, away: Int64) throws {
-        let json: JSONValue = JSONValue([
+        let json: JSONValue = .init([
             "Node": .string(node), "Agent": .string(self.goesBack ? "consul" : "serai"),
             "AwayMilliseconds": .number("\(away)"),
         ])
@@ -369,7 +369,7 @@ struct MigrateNode: AsyncParsableCommand {
         async throws -> Int64
     {
         // Consul can't take sockets over.
-        let sockets: ListeningSockets = ListeningSockets(
+        let sockets: ListeningSockets = .init(
             of: machine.agent.id, ports: isSerai && !self.goesBack ? machine.httpPorts : [])
         let endOffer = sockets.isEmpty ? nil : try await machine.agent.asOwner { sockets.offer(in: machine.folder) }
         if endOffer == nil { sockets.close() }

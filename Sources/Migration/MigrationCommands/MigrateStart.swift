@@ -6,7 +6,7 @@ import Terminal
 import Units
 
 struct MigrateStart: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration: CommandConfiguration = .init(
         commandName: "start", abstract: "Lets a new Serai cluster follow a running Consul",
         discussion: """
             Returns when Serai has a copy of everything. From then on, Consul's tokens count in Serai, and Serai's own are gone. \

@@ -5,7 +5,7 @@ import RestorePreview
 import Terminal
 
 struct MigrateStatus: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration: CommandConfiguration = .init(
         commandName: "status", abstract: "Shows which machines have moved, and whether both sides are equal",
         discussion: "Exit status: 2 if the sides differ or Serai can't follow Consul, 1 for an error, else 0.")
     @OptionGroup(title: "HTTP API") var api: APIOptions

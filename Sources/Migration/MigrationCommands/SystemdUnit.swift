@@ -13,7 +13,7 @@ struct SystemdUnit {
 
     /// Nil unless the agent is the main process of a service.
     init?(of agent: AgentProcess) throws {
-        let groups: String = String(decoding: try UserFiles.read("\(agent.folder)/cgroup"), as: UTF8.self)
+        let groups: String = .init(decoding: try UserFiles.read("\(agent.folder)/cgroup"), as: UTF8.self)
         guard Folder.exists("/run/systemd/system"),
             let name = groups.split(whereSeparator: { $0 == "/" || $0 == "\n" }).last(where: {
                 $0.hasSuffix(".service")

@@ -84,7 +84,7 @@ public struct S3Folder: Sendable {
         request.headTimeout = Self.timeLimit(for: 0)
         request.timeout = Self.timeLimit(for: bytes)
         let first: WebResponse = try await self.send("GetObject", request)
-        let download: Download = Download(first.body)
+        let download: Download = .init(first.body)
         // A store that sends a few bytes each time must not hold the job forever.
         let end: NIODeadline = .now() + Self.timeLimit(for: bytes) * Self.restartsMax
         return { [request, tag = first.headers.first(name: "ETag")] in
@@ -121,7 +121,7 @@ public struct S3Folder: Sendable {
 
     /// The object appears whole or not at all.
     public func write(_ name: String, _ pieces: Pieces) async throws {
-        var rest: ByteBuffer = ByteBuffer()
+        var rest: ByteBuffer = .init()
         var part = try await Self.part(of: pieces, after: &rest)
         if part.readableBytes < Self.partBytes {
             _ = try await self.send("PutObject", self.creating(self.request("PUT", name, body: part)))

@@ -65,7 +65,7 @@ public struct Surroundings: Sendable {
         do {
             return try await self.send(request, isLocal)
         } catch let error as WebError {
-            let failure: AWSError = AWSError("\(request.url.authority): \(Self.reason(error))")
+            let failure: AWSError = .init("\(request.url.authority): \(Self.reason(error))")
             throw isLocal ? failure : PassingFailure.marking(failure, after: error)
         }
     }

@@ -41,7 +41,7 @@ struct ClusterFacts {
         let newest: ServerStatus? = standings.max { rank($0) < rank($1) }
         self.seen = seen
         self.servers = (newest?.members ?? []).sorted { $0.name < $1.name }.map { member in
-            var server: Server = Server(member: member)
+            var server: Server = .init(member: member)
             let calls: [LinkFacts] = links.filter { $0.to == member.id }
             server.standing = standings.first { $0.id == member.id }
             server.examination = answers.first { $0.standing.id == member.id }?.examination
@@ -96,7 +96,7 @@ struct ClusterFacts {
 extension Report {
     /// Applies all rules.
     public init(_ seen: Observations) {
-        let picture: ClusterFacts = ClusterFacts(seen)
+        let picture: ClusterFacts = .init(seen)
         // A cause comes before its effects.
         let causes: [Finding] = picture.quorumFindings + picture.machineFindings + picture.linkFindings
         let others: [[Finding]] = [
@@ -115,7 +115,7 @@ extension Report {
     /// Makes the report for a token that nobody can check. It has only what `/v1/status` and the errors of requests
     /// tell everybody. Nil if there is a leader, because then a server will be able to check the token.
     public init?(forStranger seen: Observations) {
-        let picture: ClusterFacts = ClusterFacts(seen)
+        let picture: ClusterFacts = .init(seen)
         guard let finding = seen.exclusion ?? picture.publicFinding else { return nil }
         self.init([finding])
         self.servers = picture.servers.isEmpty ? seen.outcomes.count : picture.servers.count

@@ -64,7 +64,7 @@ final class AgentNotices: Sendable {
     var all: [String: Entry] { self.entries.withLock { $0 } }
 
     func record(_ notice: AgentNotice, of agent: String) {
-        let entry: Entry = Entry(notice: notice, received: SystemClock.now())
+        let entry: Entry = .init(notice: notice, received: SystemClock.now())
         self.entries.withLock { entries in
             entries.makeRoom(for: agent, within: Self.most, worth: \.received)
             entries[agent] = entry

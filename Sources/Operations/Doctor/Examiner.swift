@@ -21,7 +21,7 @@ public final class Examiner: Sendable {
     private let checks: [Check]
     private let machine: MachineTests
     private let started: Instant = SystemClock.now()
-    private let notices: AgentNotices = AgentNotices()
+    private let notices: AgentNotices = .init()
     private let newLeaders: Mutex<[(name: String, at: Instant)]> = Mutex([])
     private let examination: SharedWork<Examination> = SharedWork()
     private let catalog: SharedWork<CatalogFacts?> = SharedWork()
@@ -77,12 +77,12 @@ public final class Examiner: Sendable {
         let verdict: Result<Caller, AccessRefusal>? = await self.callers.verdict(
             token, from: sender, within: .milliseconds(500))
         guard case .success(let caller) = verdict else {
-            var answer: ServerAnswer = ServerAnswer(self.standing)
+            var answer: ServerAnswer = .init(self.standing)
             if case .failure(let refusal) = verdict { answer.refusal = refusal.text }
             return answer
         }
         let examination: Examination = await self.examination.result { await self.examine() }
-        var answer: ServerAnswer = ServerAnswer(self.standing, examination.seen(by: caller))
+        var answer: ServerAnswer = .init(self.standing, examination.seen(by: caller))
         answer.seesServices = caller.permits(AccessQuestion(.read, .service, .all))
         return answer
     }
@@ -96,7 +96,7 @@ public final class Examiner: Sendable {
             await self.catalog.result { await self.readCatalog() }
         }
         async let remarks: Remarks = self.remarks()
-        var found: Examination = Examination()
+        var found: Examination = .init()
         (found.links, found.stalled, found.catalog) = await (links, stalled, catalog ?? nil)
         (found.fastestSync, found.diskFailure) = await (disk.fastest?.inMilliseconds, disk.failure)
         found.remarks = await remarks
@@ -120,7 +120,7 @@ public final class Examiner: Sendable {
         let registry: Registry? = self.server.currentView?.registry
         return await withTaskGroup(of: Remarks?.self) { group in
             for check in self.checks { group.addTask { await within(Self.time) { await check(registry) } } }
-            var all: Remarks = Remarks()
+            var all: Remarks = .init()
             for await case let remarks? in group {
                 all.findings += remarks.findings
                 all.notes += remarks.notes

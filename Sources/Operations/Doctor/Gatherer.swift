@@ -46,7 +46,7 @@ public struct Gatherer: DoctorAPI {
 
     public func observe(token: String, from sender: TokenSender, caller: Caller?) async -> Observations {
         async let troubles: [Trouble]? = self.ownTroubles(caller)
-        var seen: Observations = Observations(node: self.node.identity.nodeName)
+        var seen: Observations = .init(node: self.node.identity.nodeName)
         await withTaskGroup(of: (String, Observations.Outcome).self) { group in
             for address in self.node.otherServers { group.addTask { (address, await self.ask(address, token: token)) } }
             if let examiner = self.examiner {

@@ -16,7 +16,7 @@ struct LinkTest {
 
     /// Takes at most 2.4 s.
     func run() async -> LinkFacts {
-        var link: LinkFacts = LinkFacts(to: self.member.id)
+        var link: LinkFacts = .init(to: self.member.id)
         let began: Instant = SystemClock.now()
         do throws(TransportError) {
             let connection: PeerConnection = try self.server.connection(to: self.member.address)

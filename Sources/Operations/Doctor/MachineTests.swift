@@ -29,7 +29,7 @@ final class MachineTests: Sendable {
     }
 
     private func sync() -> Disk {
-        var disk: Disk = Disk()
+        var disk: Disk = .init()
         let (path, began): (String, Instant) = ("\(self.folder)/doctor.tmp", SystemClock.now())
         self.syncing.withLock { $0 = (began, nil) }
         defer { self.syncing.withLock { $0 = nil } }
@@ -64,7 +64,7 @@ final class MachineTests: Sendable {
                 let now: Instant = SystemClock.now()
                 if now.since(last) >= .milliseconds(20) { lost += now.since(last).rawValue }
                 last = now
-                let share: Int = Int(lost * 100 / max(1, now.since(began).rawValue))
+                let share: Int = .init(lost * 100 / max(1, now.since(began).rawValue))
                 // A high share must last.
                 if now.since(began) >= (share < Examination.starved ? .milliseconds(200) : .milliseconds(1_500)) {
                     return share

@@ -62,8 +62,8 @@ public final class NoticeSender: Sendable {
         for await _ in self.looks.stream {
             let troubles: [Trouble] = await self.silentServers() + self.check.troubles()
             let link: Link = self.link.withLock { $0 }
-            let notice: AgentNotice = AgentNotice(troubles: troubles, tokens: self.slots.current.inUse)
-            let present: Told = Told(
+            let notice: AgentNotice = .init(troubles: troubles, tokens: self.slots.current.inUse)
+            let present: Told = .init(
                 choice: link.choices, notice: notice, origin: SystemClock.origin, at: SystemClock.now())
             guard let server = link.server, told.map({ Self.isNews(present, after: $0) }) ?? true else { continue }
             // The server takes the time of a late notice for that of its arrival. So such a notice is sent again.

@@ -54,13 +54,13 @@ public enum DoctorQuestions {
 
     /// Servers of all versions answer this at once.
     static var status: PeerRequest {
-        var request: PeerRequest = PeerRequest()
+        var request: PeerRequest = .init()
         request.status = PeerStatus()
         return request
     }
 
     private static func request(_ method: String, _ target: String) -> PeerRequest {
-        var request: PeerRequest = PeerRequest()
+        var request: PeerRequest = .init()
         request.http.method = method
         request.http.target = target
         return request

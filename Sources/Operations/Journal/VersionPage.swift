@@ -155,7 +155,7 @@ struct VersionPage {
         }
 
         mutating func range() throws(Unreadable) -> Range<Int> {
-            let count: Int = Int(clamping: try self.number())
+            let count: Int = .init(clamping: try self.number())
             guard count <= self.bytes.count - self.position else { throw Unreadable() }
             self.position += count
             return self.position - count..<self.position

@@ -23,7 +23,7 @@ public struct ImportReport: Sendable, Equatable, Codable {
     public struct Note: Sendable, Equatable, Codable {
         public var text: String
         /// Whom it concerns. May be empty.
-        public var names: RestorePreview.Names = RestorePreview.Names()
+        public var names: RestorePreview.Names = .init()
 
         private enum CodingKeys: String, CodingKey {
             case text = "Text"
@@ -46,7 +46,7 @@ extension [ImportReport.Note] {
 
     /// Notes with the same text become one.
     public mutating func add(_ text: String, _ name: String? = nil) {
-        var text: String = String(text.prefix(600))
+        var text: String = .init(text.prefix(600))
         if self.count >= Self.most, !self.contains(where: { $0.text == text }) { text = "For other reasons" }
         let place: Int = self.firstIndex { $0.text == text } ?? self.count
         if place == self.count { self.append(ImportReport.Note(text: text)) }

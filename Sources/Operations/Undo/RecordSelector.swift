@@ -25,7 +25,7 @@ public struct RecordSelector: Sendable, Equatable {
     /// A name is a prefix only if it says so. So `key:shop` does not choose `shopping/`.
     public init(_ text: String) throws(Invalid) {
         let bytes: [UInt8] = Array(text.utf8)
-        let word: String = String(decoding: bytes.prefix { $0 != UInt8(ascii: ":") }, as: UTF8.self)
+        let word: String = .init(decoding: bytes.prefix { $0 != UInt8(ascii: ":") }, as: UTF8.self)
         var name: [UInt8] = Array(bytes.dropFirst(word.utf8.count + 1))
         guard let kind = word == "intention" ? RecordKind.config : RecordKind(rawValue: word), !name.isEmpty else {
             let kinds: String = (RecordKind.allCases.map(\.rawValue) + ["intention"]).sorted().joined(separator: ", ")

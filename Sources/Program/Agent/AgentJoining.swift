@@ -27,7 +27,7 @@ enum AgentJoining {
     static func admission(
         at server: Server, _ node: NodeContext, identities: any IdentityProviders, audit: AuditTrail?
     ) -> NodeAdmission {
-        let signer: NodeAdmission.Signer = NodeAdmission.Signer(
+        let signer: NodeAdmission.Signer = .init(
             clusterID: server.clusterID, datacenter: node.configuration.datacenter, sign: { server.sign($0, for: $1) },
             admit: { node, key, proof throws(JoinRefusal) in
                 try await server.gate.admit(agent: node, key: key, with: proof)

@@ -27,22 +27,22 @@ struct NodeAssembly: Sendable {
         let hasTakenOver: Bool = try await succession.takeOver(into: store)
         let access: AgentAccess = try AgentAccess(node, migration: succession.migration)
         let callers: any CallerDirectory = access.callers
-        let control: ProcessControl = ProcessControl(node, callers: callers, requests: requests)
+        let control: ProcessControl = .init(node, callers: callers, requests: requests)
         let local: LocalAgent = try LocalPart.agent(node, store, access.slots, control, hasTakenOver: hasTakenOver)
         let settings: HTTPAPISettings = RunningAgent.httpSettings(configuration)
         try settings.validate()
         let audit: AuditTrail? = try await AuditPart.open(node)
         let server: ServerFeatures? = role.server.map { ServerFeatures($0, node) }
-        let certificates: AgentMesh = AgentMesh(
+        let certificates: AgentMesh = .init(
             node, local, callers: callers, links: server?.links, readTimeout: settings.readTimeout)
         let listeners: ListenerCertificates = .init(node, mesh: certificates)
-        let traffic: TrafficReporter = TrafficReporter(node)
-        let proxies: AgentProxies = AgentProxies(
+        let traffic: TrafficReporter = .init(node)
+        let proxies: AgentProxies = .init(
             node, agent: local, credentials: certificates.manager, fallback: settings.intentionFallback,
             callers: callers,
             audit: audit, tally: traffic.tally, certificates: listeners)
-        let mesh: NodeMesh = NodeMesh(certificates: certificates, sidecars: proxies, traffic: traffic.store)
-        let doctor: AgentDoctor = AgentDoctor(
+        let mesh: NodeMesh = .init(certificates: certificates, sidecars: proxies, traffic: traffic.store)
+        let doctor: AgentDoctor = .init(
             node, local: local, mesh: mesh, callers: callers, backups: server?.backups, migration: succession.migration,
             tally: traffic.tally)
         let readiness: NodeReadiness = .init(node)
@@ -51,7 +51,7 @@ struct NodeAssembly: Sendable {
             process: ThisProcess(dataDirectory: configuration.dataDirectory, readiness: readiness),
             identities: server?.identities ?? NoIdentityProviders(), mesh: mesh, doctor: doctor.gatherer,
             migration: succession.migration)
-        let http: HTTPAPI = HTTPAPI(
+        let http: HTTPAPI = .init(
             cluster: role.cluster, routes: routes, settings: settings, callers: callers, audit: audit,
             relay: succession.relay, datacenters: server?.links, accounts: node.accounts, logger: node.logger)
         await proxies.xds.executeQueries { await http.respond(to: $0) }

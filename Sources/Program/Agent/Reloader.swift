@@ -13,8 +13,8 @@ final class Reloader: Sendable {
     private let requests: SharedRequests<Result<ReloadOutcome, LocalAgentError>>
     private let read: @Sendable () throws -> AgentConfiguration
     private let automatic: AutomaticReloads
-    private let serving: BackgroundTask = BackgroundTask()
-    private let watching: BackgroundTask = BackgroundTask()
+    private let serving: BackgroundTask = .init()
+    private let watching: BackgroundTask = .init()
     /// Why the last reload failed. Nil after a good one.
     private let failure: Mutex<String?> = Mutex(nil)
     private let applied: Mutex<AgentConfiguration>

@@ -37,7 +37,7 @@ public final class RunningAgent: Sendable {
             settings.clusterLoops = clusterLoops
             role = .agent(try await AgentLink.start(settings, group: group, logger: logger))
         }
-        let node: NodeContext = NodeContext(role: role, configuration: configuration, group: group, logger: logger)
+        let node: NodeContext = .init(role: role, configuration: configuration, group: group, logger: logger)
         let agent: RunningAgent
         do {
             agent = try await RunningAgent(node, reload: reload, end: end)

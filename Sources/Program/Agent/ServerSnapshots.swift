@@ -75,12 +75,12 @@ struct ServerSnapshots: SnapshotAPI {
             let (state, made) = try await self.server.read(backup: Backup.bytes(of: pieces))
             return (ReadBackup(state: state, made: made), state.indexFloor)
         case .consul(let state):
-            let target: Translation.Target = Translation.Target(
+            let target: Translation.Target = .init(
                 present: try await self.server.view(.default, timeout: .seconds(10)).registry,
                 sealer: self.server.sealer,
                 datacenter: self.server.identity.datacenter, now: SystemClock.wallTime())
             let backup: ReadBackup? = try? await NIOThreadPool.singleton.runIfActive {
-                var translation: Translation = Translation(state, for: target)
+                var translation: Translation = .init(state, for: target)
                 let rows: Registry = translation.restorable()
                 return ReadBackup(state: rows, made: state.made ?? target.now, imported: translation.report)
             }

@@ -90,7 +90,7 @@ public struct AgentConfiguration: Sendable {
     public var logFile = LogFileSettings()
     public var usesSyslog: Bool = false
     public var syslogFacility: SyslogFacility = .local0
-    public var telemetry: StatsdSettings = StatsdSettings()
+    public var telemetry: StatsdSettings = .init()
     public var pidFile: String?
     /// True to leave the cluster on SIGTERM, instead of only stopping. The default is true for client agents and false
     /// for servers.

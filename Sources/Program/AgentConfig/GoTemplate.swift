@@ -40,7 +40,7 @@ struct GoTemplate {
     private var depth: Int = 0
 
     static func parse(_ text: String) throws(Failure) -> [Node] {
-        var parser: GoTemplate = GoTemplate()
+        var parser: GoTemplate = .init()
         try parser.scan(text)
         let nodes: [Node] = try parser.nodes()
         guard parser.tokens.isEmpty else { throw Failure(text: "else or end without if, with or range in \(text)") }
@@ -160,7 +160,7 @@ struct GoTemplate {
     }
 
     private mutating func pipeline() throws(Failure) -> Pipeline {
-        var pipeline: Pipeline = Pipeline()
+        var pipeline: Pipeline = .init()
         let words: [String] = self.tokens.prefix(4).map { if case .word(let word) = $0 { word } else { "" } }
         if let place = words.firstIndex(where: { $0 == ":=" || $0 == "=" }), words[0].hasPrefix("$"),
             place == 1 || words[1] == ","

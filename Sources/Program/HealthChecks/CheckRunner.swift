@@ -24,7 +24,7 @@ public final class CheckRunner: Sendable {
     private let logger: Logger
     private let sink: @Sendable (CheckReport) async -> Void
     private let state = Mutex(State.new)
-    private let pauses: ProbePauses = ProbePauses()
+    private let pauses: ProbePauses = .init()
     /// Nil unless this is a TTL check.
     private let deadline: TTLDeadline?
 

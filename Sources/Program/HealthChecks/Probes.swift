@@ -73,7 +73,7 @@ public struct HostPort: Sendable, Equatable {
             return nil
         }
         if host.isEmpty { host = "localhost" }
-        let written: String = String(target[target.index(after: colon)...])
+        let written: String = .init(target[target.index(after: colon)...])
         guard let port = UInt16(written) ?? Self.port(named: written.asciiLowercased), port > 0 else { return nil }
         self.init(host: InternationalName.ascii(host), port: Int(port))
     }

@@ -13,7 +13,7 @@ extension HTTPProbe: ExposableProbe {
         guard let url = try? WebURL(self.url), url.scheme == .http, case .host(let host, let port) = url.place else {
             return nil
         }
-        let path: String = String(url.target.prefix { $0 != "?" })
+        let path: String = .init(url.target.prefix { $0 != "?" })
         return (HostPort(host: host, port: port ?? 80), path.isEmpty ? "/" : path)
     }
 

@@ -20,7 +20,7 @@ final class TTLDeadline: Sendable {
 
     /// - Returns: false if the time has expired, or if the new deadline is earlier than the old one.
     func extend(remaining: Nanoseconds, run: UInt64, lastOutput: String) -> Bool {
-        let next: State = State(deadline: .now() + remaining.timeAmount, run: run, lastOutput: lastOutput)
+        let next: State = .init(deadline: .now() + remaining.timeAmount, run: run, lastOutput: lastOutput)
         return self.state.withLock { state in
             if state.hasExpired || next.deadline < state.deadline { return false }
             state = next

@@ -59,7 +59,7 @@ extension LocalAgent {
     }
 
     private func registration(of service: LogService?, _ checks: [LogCheck]) -> LogCommand {
-        var command: LogCommand = LogCommand()
+        var command: LogCommand = .init()
         command.register.node = self.rows.node.row
         if let service { command.register.service = service }
         command.register.checks = checks
@@ -67,7 +67,7 @@ extension LocalAgent {
     }
 
     private func removal(_ choose: (inout LogDeregister) -> Void) -> LogCommand {
-        var command: LogCommand = LogCommand()
+        var command: LogCommand = .init()
         command.deregister.node = self.settings.nodeName
         choose(&command.deregister)
         return command

@@ -10,7 +10,7 @@ public enum LeaderWarning {
     /// - Parameter headers: with names in lower case.
     public static func text(status: Int, headers: [String: String]) -> String? {
         guard headers["x-consul-knownleader"] == "false" else { return nil }
-        let milliseconds: UInt32 = UInt32(clamping: headers["x-consul-lastcontact"].flatMap { UInt64($0) } ?? 0)
+        let milliseconds: UInt32 = .init(clamping: headers["x-consul-lastcontact"].flatMap { UInt64($0) } ?? 0)
         // Refusals have these headers, too, but no age.
         guard status == 200 || milliseconds > 0 else { return nil }
         let age: String = GoDuration.format(.seconds(max(1, UInt64(milliseconds) / 1000)))

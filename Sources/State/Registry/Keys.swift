@@ -158,10 +158,10 @@ func servicesOnNodeWatchKey(_ node: String) -> ByteKey {
 /// changes.
 func proxiesWatchKey(_ service: ByteKey) -> ByteKey { ByteKey([1] + service.bytes) }
 
-let meshNamesWatchKey: ByteKey = ByteKey([2])
+let meshNamesWatchKey: ByteKey = .init([2])
 
 /// Like `proxiesWatchKey`, for all mesh gateways.
-let meshGatewaysWatchKey: ByteKey = ByteKey([3])
+let meshGatewaysWatchKey: ByteKey = .init([3])
 
 /// The value type of index tables that need only keys.
 struct Nothing: Sendable {}

@@ -24,7 +24,7 @@ struct MeshNameIndex: Sendable {
         }
         self.counts.set(key, before + step)
         if before > 0 { return }
-        var row: ServiceInstance = ServiceInstance(node: node, id: id, name: name)
+        var row: ServiceInstance = .init(node: node, id: id, name: name)
         if destination == nil {
             row.connectJSON = Array(#"{"Native":true}"#.utf8)
         } else {

@@ -55,7 +55,7 @@ extension Registry {
             context.changes.append(.restored)
             if self.featureLevel >= Self.linksLevel { self.forgetLineage() }
         }
-        var batch: LogBatch = LogBatch()
+        var batch: LogBatch = .init()
         batch.commands = copy.commands
         let result: LogResult = try self.applyBatch(batch, &context)
         self.copySessions(of: rows, &context)

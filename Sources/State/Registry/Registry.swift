@@ -41,7 +41,7 @@ public struct Registry: Sendable {
     var proxies = GroupIndex()
     /// The mesh gateways of each name.
     var meshGatewayIndex = GroupIndex()
-    var meshNameIndex: MeshNameIndex = MeshNameIndex()
+    var meshNameIndex: MeshNameIndex = .init()
     /// The keys of this table are made by `checkKey`.
     var checks = HashedTable<ByteKey, HealthCheck>(seed: 7)
     var checksByStatus = GroupIndex()
@@ -168,7 +168,7 @@ extension Registry {
     /// Runs commands outside of any log, on a copy that only answers a question. Refused ones change nothing.
     /// - Returns: false if a command is unknown.
     public mutating func tryOut(_ commands: [LogCommand]) -> Bool {
-        var context: ApplyContext = ApplyContext(index: self.shownIndex + 1, now: self.newestWallTime)
+        var context: ApplyContext = .init(index: self.shownIndex + 1, now: self.newestWallTime)
         for command in commands {
             guard let kind = command.kind, (try? self.run(kind, &context)) != nil else { return false }
         }

@@ -137,7 +137,7 @@ extension Replica {
     mutating func leasesHeld(_ names: [String], at now: Instant) {
         guard self.duties != nil else { return }
         for name in names {
-            let key: ByteKey = ByteKey(Self.folded(name))
+            let key: ByteKey = .init(Self.folded(name))
             self.duties?.nodes.set(key, deadline: now + self.settings.nodeLease)
             if self.duties?.passing.contains(key) == true { continue }
             if self.registry.check(Self.serfHealth, onNode: name)?.status == .passing {

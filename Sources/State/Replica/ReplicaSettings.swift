@@ -17,9 +17,9 @@ public struct ReplicaSettings: Sendable, Equatable {
     /// From this number of rows on, a quiet log leads to a snapshot. A smaller state is replayed in a moment.
     public var mediumState: Int = 16_384
     /// Writing a row takes about 10 µs. So these snapshots take less than 3 % of a processor.
-    private static let restForEachRow: Nanoseconds = Nanoseconds(400_000)
+    private static let restForEachRow: Nanoseconds = .init(400_000)
     /// Writing a byte takes about 10 ns.
-    private static let restForEachByte: Nanoseconds = Nanoseconds(400)
+    private static let restForEachByte: Nanoseconds = .init(400)
     /// The log is quiet if fewer than so many entries were applied in this time.
     static let quiet: (entries: Int, time: Nanoseconds) = (100, .seconds(5))
     /// The number of entries that stay in the log behind a snapshot, so that a follower which is slightly behind needs

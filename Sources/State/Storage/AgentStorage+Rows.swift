@@ -34,7 +34,7 @@ extension AgentStorage {
             let statement = try self.file.prepare("SELECT kind,id,json,\(sum) FROM rows ORDER BY kind,id")
             var rows: [StoredRow] = []
             while try statement.step() {
-                let row: StoredRow = StoredRow(
+                let row: StoredRow = .init(
                     kind: statement.text(0), id: String(decoding: statement.bytes(1), as: UTF8.self),
                     bytes: statement.bytes(2))
                 guard statement.isNull(3) || statement.integer(3) == row.sum else {

@@ -29,7 +29,7 @@ public final class AgentStorage {
             try fileSystem.makeDurable(rewriting: path + "-wal")
             try fileSystem.makeDurable(path)
             try fileSystem.syncDirectory(directory)
-            let changes: WALCheck = WALCheck(path + "-wal", fileSystem)
+            let changes: WALCheck = .init(path + "-wal", fileSystem)
             let hasAllChanges: Bool = try changes.isComplete()
             let hasLog: Bool = try fileSystem.size(path + "-wal") != nil
             if try fileSystem.size(path) ?? 0 > 0 {

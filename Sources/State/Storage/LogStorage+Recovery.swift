@@ -22,9 +22,9 @@ extension LogStorage {
     public static func rehearseStart(
         in directory: String, scratch: String
     ) throws(StorageError) -> (found: Recovery, identity: Identity?) {
-        let files: PosixFileSystem = PosixFileSystem()
+        let files: PosixFileSystem = .init()
         _ = try files.copy(["raft.db", "raft.db-wal", "promise"], ofLog: directory, to: scratch)
-        var settings: StorageSettings = StorageSettings()
+        var settings: StorageSettings = .init()
         settings.reserveBytes = ByteCount(0)
         let log: LogStorage = try LogStorage(directory: scratch, settings: settings)
         let folder: String = try files.size("\(directory)/snapshots") == nil ? scratch : directory

@@ -92,7 +92,7 @@ public struct PosixFileSystem: FileSystem {
             return file
         }
         if let held { return held }
-        let holder: String = String(decoding: try self.read(path, at: 0, count: 256), as: UTF8.self)
+        let holder: String = .init(decoding: try self.read(path, at: 0, count: 256), as: UTF8.self)
         let line: String = holder.split(separator: "\n").first.map(String.init) ?? "another process"
         throw .locked(directory: parentDirectory(path), owner: line)
     }

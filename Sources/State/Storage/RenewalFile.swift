@@ -28,7 +28,7 @@ public final class RenewalFile {
 
     /// Reads the records of these checks. The slots of all others become free. Call this before the first `write`.
     public func load(_ ids: [String]) throws(StorageError) -> [ByteKey: Record] {
-        let count: Int = Int(
+        let count: Int = .init(
             min((try self.fileSystem.size(self.path) ?? 0) / UInt64(Self.recordBytes), UInt64(Self.slotsMax)))
         let bytes: [UInt8] =
             count == 0 ? [] : try self.fileSystem.read(self.path, at: 0, count: count * Self.recordBytes)
@@ -37,7 +37,7 @@ public final class RenewalFile {
         for slot in all {
             let part: [UInt8] = Array(bytes[slot * Self.recordBytes..<(slot + 1) * Self.recordBytes])
             let record: Record = (Self.number(part[0..<8]), Self.number(part[8..<16]))
-            let sum: UInt32 = UInt32(Self.number(part[16..<20]))
+            let sum: UInt32 = .init(Self.number(part[16..<20]))
             // After a power cut, a check that was removed and registered again may have two records.
             if part == Self.encode(record, sum), record.until > found[sum]?.record.until ?? 0 {
                 found[sum] = (slot, record)

@@ -4,7 +4,7 @@ internal import COpenSSL
 public enum MD5 {
     /// 16 bytes.
     public static func hash(_ bytes: UnsafeRawBufferPointer) -> [UInt8] {
-        var context: MD5_CTX = MD5_CTX()
+        var context: MD5_CTX = .init()
         var digest: [UInt8] = [UInt8](repeating: 0, count: Int(MD5_DIGEST_LENGTH))
         _ = MD5_Init(&context)
         _ = MD5_Update(&context, bytes.baseAddress, bytes.count)

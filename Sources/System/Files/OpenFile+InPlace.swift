@@ -7,10 +7,10 @@ extension OpenFile {
         public let rawValue: CInt
         public init(rawValue: CInt) { self.rawValue = rawValue }
 
-        public static let create: Options = Options(rawValue: O_CREAT)
-        public static let append: Options = Options(rawValue: O_APPEND)
-        public static let truncate: Options = Options(rawValue: O_TRUNC)
-        public static let refuseLinks: Options = Options(rawValue: O_NOFOLLOW)
+        public static let create: Options = .init(rawValue: O_CREAT)
+        public static let append: Options = .init(rawValue: O_APPEND)
+        public static let truncate: Options = .init(rawValue: O_TRUNC)
+        public static let refuseLinks: Options = .init(rawValue: O_NOFOLLOW)
     }
 
     /// Opens a file for reading and writing.

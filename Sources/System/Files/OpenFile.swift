@@ -3,7 +3,7 @@ import SystemPackage
 
 /// A file that is closed when its last user is gone. All calls block.
 public final class OpenFile: Sendable {
-    public static let standardInput: OpenFile = OpenFile(.standardInput, path: "/dev/stdin")
+    public static let standardInput: OpenFile = .init(.standardInput, path: "/dev/stdin")
 
     let file: FileDescriptor
     let path: String
@@ -42,7 +42,7 @@ public final class OpenFile: Sendable {
         var path: [CChar] = Array(
             ((getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp") + "/serai-XXXXXX").utf8CString)
         let descriptor: Int32 = mkstemp(&path)
-        let name: String = String(decoding: path.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        let name: String = .init(decoding: path.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
         guard descriptor >= 0 else { throw FileFailure("create", name) }
         unlink(name)
         return OpenFile(FileDescriptor(rawValue: descriptor), path: name)
@@ -60,7 +60,7 @@ public final class OpenFile: Sendable {
     public func read(upTo most: Int, at offset: Int? = nil) throws(FileFailure) -> [UInt8] {
         try attempt("read", self.path) {
             try [UInt8](unsafeUninitializedCapacity: most) { memory, count in
-                let piece: UnsafeMutableRawBufferPointer = UnsafeMutableRawBufferPointer(
+                let piece: UnsafeMutableRawBufferPointer = .init(
                     rebasing: UnsafeMutableRawBufferPointer(memory)[..<most])
                 count =
                     try offset.map { try self.file.read(fromAbsoluteOffset: Int64($0), into: piece) }

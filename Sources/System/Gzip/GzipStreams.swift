@@ -46,14 +46,14 @@ public final class GzipWriter: @unchecked Sendable {
     }
 
     private func write(_ source: UnsafeRawBufferPointer, isLast: Bool, room: Int) -> ByteBuffer {
-        var output: ByteBuffer = ByteBuffer()
+        var output: ByteBuffer = .init()
         // zlib only reads from this pointer, although its type allows writing.
         self.stream.pointee.next_in = UnsafeMutablePointer(
             mutating: source.assumingMemoryBound(to: UInt8.self).baseAddress)
         self.stream.pointee.avail_in = UInt32(source.count)
         repeat {
             output.writeWithUnsafeMutableBytes(minimumWritableBytes: room) { target in
-                let size: UInt32 = UInt32(clamping: target.count)
+                let size: UInt32 = .init(clamping: target.count)
                 self.stream.pointee.next_out = target.assumingMemoryBound(to: UInt8.self).baseAddress
                 self.stream.pointee.avail_out = size
                 deflate(self.stream, isLast ? Z_FINISH : Z_NO_FLUSH)

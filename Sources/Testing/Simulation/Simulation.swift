@@ -19,7 +19,7 @@ public enum Simulation {
         echo: ((String) -> Void)? = nil
     ) -> RunReport {
         let options = options ?? SwarmOptions.drawn(from: seed, level: level)
-        var world: World = World(
+        var world: World = .init(
             seed: seed, level: level, options: options, canary: canary, traceCapacity: traceCapacity, echo: echo)
         let outcome: Outcome =
             switch level {

@@ -28,7 +28,7 @@ struct Simulate: ParsableCommand {
     @Option(help: "Begin no more runs after this many minutes.")
     var minutes: Int?
     @Option(help: "The first seed, decimal or 0x-hexadecimal.")
-    var from: SeedNumber = SeedNumber(value: 1)
+    var from: SeedNumber = .init(value: 1)
     @Option(
         help: """
             0: the Raft core on a toy disk. 1: the replica on real storage over a faulty disk, with wire frames. 2: the same \

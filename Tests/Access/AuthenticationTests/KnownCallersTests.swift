@@ -16,7 +16,7 @@ private final class Agent {
     static let day: Nanoseconds = .seconds(86_400)
 
     init(_ policy: AccessSettings.DownPolicy = .extendCache, stored: StoredCallers? = nil) {
-        var settings: AccessSettings = AccessSettings()
+        var settings: AccessSettings = .init()
         (settings.isEnabled, settings.defaultPolicy, settings.downPolicy) = (true, .deny, policy)
         self.callers = KnownCallers(settings: settings, stored: stored ?? StoredCallers(lifetime: Self.day))
     }
@@ -84,21 +84,21 @@ private final class Agent {
 
     /// The server says that the rights with this accessor are outdated.
     func check(_ inquiry: KnownCallers.Inquiry, outdated accessor: String) {
-        var answer: PeerHTTPResponse = PeerHTTPResponse()
+        var answer: PeerHTTPResponse = .init()
         let proofs: [TokenProof] = TokenProof.list([UInt8](inquiry.request.body)) ?? []
         (answer.status, answer.body) = (200, .init(TokenProof.bytes(proofs.filter { $0.accessor == accessor })))
         _ = self.callers.checked(inquiry, answer)
     }
 
     func heard(_ inquiry: KnownCallers.Inquiry, index: UInt64) {
-        var answer: PeerHTTPResponse = PeerHTTPResponse()
+        var answer: PeerHTTPResponse = .init()
         (answer.status, answer.headers) = (200, [PeerHeader("X-Consul-Index", "\(index)")])
         _ = self.callers.heard(inquiry, answer, isNewMode: false)
     }
 
     /// An agent that has only the stored rights of this one, and no server.
     func restarted() -> Agent {
-        let agent: Agent = Agent(stored: self.callers.stored)
+        let agent: Agent = .init(stored: self.callers.stored)
         agent.moment = self.moment
         agent.take(.away)
         return agent
@@ -106,7 +106,7 @@ private final class Agent {
 }
 
 private func rights(_ accessor: String, label: String = "", expiration: UInt64? = nil) -> Result<Caller, ClusterError> {
-    let none: AccessRights = AccessRights([], defaultPolicy: .deny)
+    let none: AccessRights = .init([], defaultPolicy: .deny)
     return .success(Caller(.token, accessor: accessor, label: label, expiration: expiration, rights: none))
 }
 
@@ -114,7 +114,7 @@ private let deleted: Result<Caller, ClusterError> = .failure(.refused(.denied, "
 private let silence: Result<Caller, ClusterError> = .failure(.noServers)
 
 @Suite struct KnownCallersTests {
-    private let agent: Agent = Agent()
+    private let agent: Agent = .init()
 
     // MARK: - In the background
 

@@ -25,7 +25,7 @@ private final class Link {
 
     /// A link that uses the server `a`.
     static func using(history: UInt64 = 0, applied: UInt64 = 0) -> Link {
-        let link: Link = Link()
+        let link: Link = .init()
         link.accept("a", history: history, applied: applied)
         _ = link.take()
         return link
@@ -33,7 +33,7 @@ private final class Link {
 
     /// A link of a large cluster that has lost `a`, has reached no server in one round, and now asks `b`.
     static func inOutage(haveEnded: Bool, spreadMs: UInt32 = 1000) -> Link {
-        let link: Link = Link(["a", "b", "c"])
+        let link: Link = .init(["a", "b", "c"])
         link.accept("a") { $0.spreadMs = spreadMs }
         link.cut("a")
         _ = link.take()
@@ -69,19 +69,19 @@ private final class Link {
     }
 
     func accept(_ address: String, history: UInt64 = 0, applied: UInt64 = 0, contact: Nanoseconds = .zero) {
-        var response: PeerResponse = PeerResponse()
+        var response: PeerResponse = .init()
         (response.ack.history, response.ack.applied, response.ack.lastContactNs) = (history, applied, contact.rawValue)
         self.answer(self.calls[address], .success(response))
     }
 
     func accept(_ address: String, _ fill: (inout PeerAck) -> Void) {
-        var response: PeerResponse = PeerResponse()
+        var response: PeerResponse = .init()
         fill(&response.ack)
         self.answer(self.calls[address], .success(response))
     }
 
     func refuse(_ address: String, _ code: UInt32 = 503, _ text: String = "no leader") {
-        var response: PeerResponse = PeerResponse()
+        var response: PeerResponse = .init()
         (response.errorCode, response.error) = (code, text)
         self.answer(self.calls[address], .success(response))
     }

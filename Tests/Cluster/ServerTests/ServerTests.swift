@@ -106,9 +106,9 @@ private struct OnlyCallers: ServerServices {
             _ = try await self.firstSettings(server)
             let registry: Registry = try await server.view(.stale, timeout: .seconds(20)).registry
             let web: ViewTopic = .service(named: "web")
-            var request: PeerViewRequest = PeerViewRequest()
+            var request: PeerViewRequest = .init()
             request.compared = [web, web, web, .keys(ByteKey("a/")), .meshNames].map { (topic: ViewTopic) in
-                var hash: PeerViewHash = PeerViewHash()
+                var hash: PeerViewHash = .init()
                 (hash.kind, hash.key) = (topic.kind, .init(topic.key))
                 (hash.digest, hash.index) = (.init(registry.part(topic).digest), registry.part(topic).index)
                 return hash

@@ -9,7 +9,7 @@ import Views
 
 /// An agent's views in virtual time, and the state of a server that answers when a test says so.
 private final class Agent {
-    var registry: Registry = Registry()
+    var registry: Registry = .init()
     private(set) var views: KnownViews
     private(set) var now: Instant = .start + .seconds(1000)
     /// The questions that are under way.
@@ -20,7 +20,7 @@ private final class Agent {
     /// An agent with a server, whose catalog has the node `n1`.
     init(_ settings: ViewSettings = ViewSettings()) throws {
         self.views = KnownViews(settings)
-        var level: LogCommand = LogCommand()
+        var level: LogCommand = .init()
         level.setFeatureLevel.level = Registry.documentsLevel
         try self.apply(level)
         try self.register("n1")
@@ -39,28 +39,28 @@ private final class Agent {
     // MARK: - The server
 
     func apply(_ command: LogCommand) throws {
-        var envelope: LogEnvelope = LogEnvelope()
+        var envelope: LogEnvelope = .init()
         (envelope.format, envelope.command) = (1, command)
         let applied: Applied = try self.registry.apply(envelope, at: self.registry.appliedIndex.next, term: Term(1))
         #expect(applied.result.failure.text.isEmpty)
     }
 
     func register(_ node: String) throws {
-        var command: LogCommand = LogCommand()
+        var command: LogCommand = .init()
         (command.register.node.name, command.register.node.address) = (node, "10.0.0.1")
         (command.register.service.id, command.register.service.name) = ("web", "web")
         try self.apply(command)
     }
 
     func putDocument(_ name: String) throws {
-        var command: LogCommand = LogCommand()
+        var command: LogCommand = .init()
         (command.documentPut.kind, command.documentPut.name) = ("service-intentions", name)
         command.documentPut.body = .init("{}".utf8)
         try self.apply(command)
     }
 
     func putKey(_ key: String) throws {
-        var command: LogCommand = LogCommand()
+        var command: LogCommand = .init()
         (command.kvPut.key, command.kvPut.value) = (.init(key.utf8), .init("password".utf8))
         try self.apply(command)
     }
@@ -69,7 +69,7 @@ private final class Agent {
     func response(_ topic: ViewTopic, held: UInt64 = 0, contact: UInt64 = 0) throws -> PeerResponse {
         let request: PeerViewRequest = try #require(self.questions[topic]).request.view
         let part: RegistryPart = self.registry.part(topic)
-        var response: PeerResponse = PeerResponse()
+        var response: PeerResponse = .init()
         (response.view.applied, response.view.knownLeader) = (self.registry.appliedIndex.rawValue, true)
         response.view.heldNs = Nanoseconds.seconds(held).rawValue
         response.view.lastContactNs = Nanoseconds.seconds(contact).rawValue
@@ -94,7 +94,7 @@ private final class Agent {
     }
 
     func renew(sent: Instant? = nil, contact: UInt64 = 0, history: UInt64 = 0) {
-        let position: HistoryPosition = HistoryPosition(
+        let position: HistoryPosition = .init(
             history: HistoryID(history), applied: self.registry.appliedIndex)
         self.take(.renewed(LeaseRenewal(sent: sent ?? self.now, serverContact: .seconds(contact), position: position)))
     }
@@ -417,7 +417,7 @@ private final class Agent {
     }
 
     @Test func anOlderServerThatIsBehindTakesNoViewBackButFillsNewOnes() throws {
-        var refusal: PeerResponse = PeerResponse()
+        var refusal: PeerResponse = .init()
         (refusal.errorCode, refusal.error) = (503, "this server's state is too old")
         try self.agent.answer(.nodes, with: .success(refusal))
         self.agent.take(.renewed(LeaseRenewal(sent: self.agent.now, serverContact: .zero, position: nil)))

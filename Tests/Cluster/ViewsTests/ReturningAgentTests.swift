@@ -15,14 +15,14 @@ import Views
     private var cancelled: [UInt64] = []
 
     init() throws {
-        var settings: ViewSettings = ViewSettings()
+        var settings: ViewSettings = .init()
         settings.viewsMax = 10
         self.views = KnownViews(settings)
         self.views.handle(.using("a"), at: .start)
         for topic in self.topics {
             _ = self.views.look(at: topic, canWait: true, at: .start)
             let part: RegistryPart = Registry().part(topic)
-            var response: PeerResponse = PeerResponse()
+            var response: PeerResponse = .init()
             response.view.difference = .init(part.difference(from: nil, bytesMax: 1 << 20) ?? [])
             (response.view.digest, response.view.index) = (.init(part.digest), part.index)
             let question: ViewQuestion = try #require(self.sent().last)
@@ -44,7 +44,7 @@ import Views
 
     /// - Returns: the questions that follow.
     private func answer(_ question: ViewQuestion, unchanged: Range<UInt32>) -> [ViewQuestion] {
-        var response: PeerResponse = PeerResponse()
+        var response: PeerResponse = .init()
         response.view.unchanged = Array(unchanged)
         self.views.answered(question, question.read(.success(response)), at: self.now)
         return self.sent()

@@ -98,7 +98,7 @@ final class FakeMesh: AgentAPI {
     // MARK: - Other responses
 
     func tellRules(_ service: String, _ sources: [String: Bool], others: Bool = false) throws {
-        let sources: String = String(decoding: try JSONEncoder().encode(sources), as: UTF8.self)
+        let sources: String = .init(decoding: try JSONEncoder().encode(sources), as: UTF8.self)
         self.tell("/v1/agent/connect/rules/\(service)", #"{"Sources":\#(sources),"Others":\#(others)}"#)
     }
 

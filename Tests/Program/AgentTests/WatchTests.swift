@@ -134,7 +134,7 @@ struct WatchTests {
     }
 
     @Test func eventsOfANewHistoryAreHandedOverAndRestoredOnesAreNot() throws {
-        var progress: WatchProgress = WatchProgress(.event)
+        var progress: WatchProgress = .init(.event)
         #expect(try progress.handle(answer(70, "[\(self.event("old", 500))]")) == nil)
         #expect(try progress.handle(answer(1, "[]")) == nil)
         let (restored, new): (String, String) = (self.event("old", 20), self.event("new", 25))

@@ -26,7 +26,7 @@ import Units
         var traces: [TraceEvent] = []
         var applied: Int = 0
         for seed in scaled(seeds: UInt64(1)...150) {
-            var liar: Liar = Liar(seed: seed)
+            var liar: Liar = .init(seed: seed)
             for _ in 0..<300 {
                 let role: RaftNode.Role = liar.node.role
                 let directives: [Directive] = liar.act()
@@ -49,7 +49,7 @@ import Units
 /// Plays all peers of server 1, and its shell. It leaves out a second leader of its term, and what
 /// `RaftWire` refuses.
 private struct Liar {
-    private let stage: Stage = Stage()
+    private let stage: Stage = .init()
     private var dice: Dice
 
     /// The server as it will be after the earlier messages of a group.
@@ -62,7 +62,7 @@ private struct Liar {
         self.stage.settings.inflightMessagesMax = 1 + Int(self.dice.below(3))
         self.stage.settings.appendEntriesMax = 1 + Int(self.dice.below(3))
         self.stage.settings.cachedEntriesMax = self.chance(2) ? 1 : 100
-        var disk: Stage.Disk = Stage.Disk(Stage.voters([1, 2, 3]), terms: [1, 2])
+        var disk: Stage.Disk = .init(Stage.voters([1, 2, 3]), terms: [1, 2])
         if self.chance(8) { disk.quarantinedUntil = LogIndex(5) }
         self.stage.start(1, disk)
     }
@@ -147,7 +147,7 @@ private struct Liar {
     }
 
     private mutating func meta(term: UInt64) -> SnapshotMeta {
-        let index: LogIndex = LogIndex(self.near(self.node.lastIndex.rawValue))
+        let index: LogIndex = .init(self.near(self.node.lastIndex.rawValue))
         return SnapshotMeta(
             index: index, term: Term(min(term, self.near(self.node.lastTerm.rawValue))),
             configuration: self.configuration(), configurationIndex: min(index, self.index()), totalBytes: 16,

@@ -70,7 +70,7 @@ struct PartTests {
         case .meshGateways: #expect(view.meshGateways() == whole.meshGateways())
         case .meshNames: #expect(view.meshNames().value == whole.meshNames().value)
         case .meshService(let key):
-            let name: String = String(decoding: key.bytes, as: UTF8.self)
+            let name: String = .init(decoding: key.bytes, as: UTF8.self)
             #expect(view.health(ofMeshService: name) == whole.health(ofMeshService: name))
         }
     }

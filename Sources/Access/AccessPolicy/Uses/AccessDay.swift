@@ -193,11 +193,11 @@ extension AccessDay {
         self.entries.map { use, entry in
             var counts: [UInt64] = [0]
             for part in entry.hours where entry.last / 3600 - part.hour <= Self.hours {
-                let age: Int = Int(entry.last / 3600 - part.hour)
+                let age: Int = .init(entry.last / 3600 - part.hour)
                 counts += repeatElement(0, count: max(0, age + 1 - counts.count))
                 counts[age] = part.count
             }
-            var row: AccessUseRow = AccessUseRow(use, count: counts.reduce(0, &+), last: entry.last)
+            var row: AccessUseRow = .init(use, count: counts.reduce(0, &+), last: entry.last)
             row.byHour = counts.count > 1 ? counts : nil
             return row
         }

@@ -9,7 +9,7 @@ public enum OwnNodeRule {
     /// While an agent's name belongs to another node, the agent can't change or remove that node, its services or its checks. A
     /// registration takes over the name of a failed agent, but never its services.
     public static func mayUseName(_ name: String, id: NodeID, for command: LogCommand, in registry: Registry) -> Bool {
-        let holder: NameHolder = NameHolder(of: name, askedBy: id, in: registry)
+        let holder: NameHolder = .init(of: name, askedBy: id, in: registry)
         let parts: [LogCommand] = Self.parts(of: command)
         let takesOver: Bool =
             parts.contains { Self.claimsName($0) } && parts.allSatisfy { Self.isRemoval($0) || Self.claimsName($0) }

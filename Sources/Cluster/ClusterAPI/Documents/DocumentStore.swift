@@ -144,7 +144,7 @@ public struct DocumentStore: Sendable {
 
     /// Returns one command that writes several documents. Those that exist are left as they are.
     public static func creation(of documents: [Document]) -> LogCommand {
-        var command: LogCommand = LogCommand()
+        var command: LogCommand = .init()
         command.batch.commands = documents.map {
             Self.replacing(Document(kind: $0.kind, name: $0.name, body: []), by: $0)
         }

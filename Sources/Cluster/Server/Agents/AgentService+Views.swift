@@ -81,7 +81,7 @@ extension AgentService {
             }
             return { task.cancel() }
         }
-        let held: Held = Held(request, topic, owner: owner, began: now, time: time, reply: reply)
+        let held: Held = .init(request, topic, owner: owner, began: now, time: time, reply: reply)
         self.goOn(held)
         return { held.cancel() }
     }
@@ -109,7 +109,7 @@ extension AgentService {
     /// Confirms the views for which `look` would find no change at once. The agent asks about each of the others, so all waiting
     /// and refusing is left to those requests.
     private func compare(_ request: PeerViewRequest) async -> PeerResponse {
-        var response: PeerResponse = PeerResponse()
+        var response: PeerResponse = .init()
         response.view = PeerViewAnswer()
         guard let view = self.ports.view(mustBeReady: true) else { return response }
         let registry: Registry = view.registry
@@ -270,7 +270,7 @@ extension AgentService {
     private func answer(
         _ version: ViewCache.Version?, _ topic: ViewTopic, _ digest: [UInt8], _ view: ReadView, held: Nanoseconds
     ) async -> PeerResponse {
-        var response: PeerResponse = PeerResponse()
+        var response: PeerResponse = .init()
         response.view = PeerViewAnswer()
         response.view.applied = view.registry.appliedIndex.rawValue
         response.view.lastContactNs = view.lastContact.rawValue

@@ -50,7 +50,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
         guard self.ports.isRunning, let view = self.ports.view(mustBeReady: false) else {
             return .failure(.unavailable, "this server has no leader")
         }
-        var response: PeerResponse = PeerResponse()
+        var response: PeerResponse = .init()
         let (owner, term): (String, Term) = view.reading { registry in
             response.ack.history = registry.history(ofCluster: self.ports.clusterID)?.rawValue ?? 0
             response.ack.applied = registry.appliedIndex.rawValue
@@ -94,7 +94,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
     /// - Returns: the leader, once for each time that this server finds that it can't call it.
     public func reportLeases(from address: String) -> Member? {
         let now: Instant = self.ports.surroundings.now()
-        var request: PeerRequest = PeerRequest()
+        var request: PeerRequest = .init()
         (request.leaseReport.names, request.leaseReport.newcomers, request.leaseReport.number) = self.ports.withLeases {
             ($0.alive(at: now), $0.newcomers, $0.reportCount)
         }
@@ -141,7 +141,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
     /// Handles a report to the leader that these agents are alive.
     public func answer(_ report: PeerLeaseReport) -> PeerResponse {
         self.hold(leasesOf: report.names)
-        var response: PeerResponse = PeerResponse()
+        var response: PeerResponse = .init()
         response.ack.spreadMs = self.ports.withLeases { $0.hasOlderServer } ? 0 : 1
         let now: Instant = self.ports.surroundings.now()
         let surplus: (target: String, rate: Double)? = self.ports.withLeases { leases in

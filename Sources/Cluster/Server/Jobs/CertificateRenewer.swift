@@ -7,7 +7,7 @@ import Transport
 /// useless at any moment.
 struct CertificateRenewer: RepeatedJob {
     let server: Server
-    var times: RenewalTimes = RenewalTimes()
+    var times: RenewalTimes = .init()
 
     mutating func work() async { await self.server.renewCertificateIfDue(&self.times, now: .now()) }
 }

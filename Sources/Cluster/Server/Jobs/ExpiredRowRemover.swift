@@ -29,7 +29,7 @@ struct ExpiredRowRemover<Ports: JobPorts>: RepeatedJob {
         await withTaskGroup(of: ClusterError?.self) { [server = self.server] group in
             for _ in 0..<count {
                 group.addTask {
-                    var command: LogCommand = LogCommand()
+                    var command: LogCommand = .init()
                     command.sessionDestroy = LogSessionDestroy()
                     do throws(ClusterError) {
                         _ = try await server.propose(command, identity: "leader", timeout: .seconds(10))

@@ -5,7 +5,7 @@ import Units
 /// The leader removes tokens that have expired.
 struct ExpiredTokenRemover<Ports: JobPorts>: RepeatedJob {
     let server: Ports
-    var tokens: ExpiredTokens = ExpiredTokens()
+    var tokens: ExpiredTokens = .init()
     var pause: Nanoseconds? { .seconds(30) }
 
     /// Writes one command after the other, so that the leader can do other work in between. The rest has time until the next

@@ -13,7 +13,7 @@ import Units
 /// the log entries and snapshots that contain the readable form.
 struct SecretSealer: RepeatedJob {
     let server: Server
-    var tokens: ReadableQueryTokens = ReadableQueryTokens()
+    var tokens: ReadableQueryTokens = .init()
     var erased: LogIndex = .zero
     var nextSnapshot: Instant = .start
     var hasWarned: Bool = false

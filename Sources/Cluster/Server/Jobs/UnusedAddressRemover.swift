@@ -6,7 +6,7 @@ import Units
 /// The leader removes the virtual addresses of services that are gone, because every agent with a proxy copies all addresses.
 struct UnusedAddressRemover<Ports: JobPorts>: RepeatedJob {
     let server: Ports
-    var addresses: UnusedAddresses = UnusedAddresses()
+    var addresses: UnusedAddresses = .init()
     var nextLook: Instant = .start
 
     mutating func work() async throws {

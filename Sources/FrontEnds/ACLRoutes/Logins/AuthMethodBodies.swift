@@ -145,7 +145,7 @@ struct ShownAuthMethod: ProtectedRow {
         }
         if !caller.permits(.write(.acl)) { shown.method.settings = self.method.settings.withRedactedURLs }
         // The secrets of another cluster, whose backup was restored, can't be read.
-        let replacement: Secret = Secret(caller.permits(.write(.acl)) ? "" : Secret.hidden)
+        let replacement: Secret = .init(caller.permits(.write(.acl)) ? "" : Secret.hidden)
         if !self.method.settings.clientSecret.isEmpty { shown.method.settings.clientSecret = replacement }
         if !self.method.settings.reviewerToken.isEmpty { shown.method.settings.reviewerToken = replacement }
         return shown

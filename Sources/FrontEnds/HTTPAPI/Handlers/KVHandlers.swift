@@ -47,7 +47,7 @@ enum KVHandlers {
 
     /// The name that is read first, and both names if there are two. A name that the caller may not read is left out.
     private static func names(_ api: HTTPAPI, _ request: APIRequest) -> (ByteKey, KeySpelling?) {
-        let key: ByteKey = ByteKey(Array(request.rest))
+        let key: ByteKey = .init(Array(request.rest))
         guard let spelling = KeySpelling(request, api.settings.keyNames) else { return (key, nil) }
         let isList: Bool = request.query.has("keys") || request.query.has("recurse")
         // The rows of a list are filtered.

@@ -20,7 +20,7 @@ extension APIRequest {
 
     /// The key that Consul would lead this path to. Nil if that is the key itself, and with `?exact`.
     var cleanKey: ByteKey? {
-        var previous: UInt8 = UInt8(ascii: "/")
+        var previous: UInt8 = .init(ascii: "/")
         let isPlain: Bool = self.rest.allSatisfy { byte in
             exchange(&previous, with: byte) != UInt8(ascii: "/")
                 || byte != UInt8(ascii: "/") && byte != UInt8(ascii: ".")

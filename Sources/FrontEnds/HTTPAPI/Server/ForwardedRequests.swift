@@ -340,7 +340,7 @@ extension HTTPAPI {
             case ForwardedHeader.parts:
                 guard let forwarder = source ?? self.forwarder, let status = Int(header.value.prefix(3)) else { break }
                 (response.status, response.body) = (status, ByteBuffer())
-                let parts: HeldParts = HeldParts(
+                let parts: HeldParts = .init(
                     of: String(header.value.dropFirst(4)), at: forwarder, timeout: self.forwardMargin)
                 response.stream = BodyStream { try await parts.next() }
             case ForwardedHeader.notPlaced: response.isNotPlaced = true

@@ -58,7 +58,7 @@ final class HTTP2Exchange: ChannelDuplexHandler {
         guard let method = fields.first(name: ":method"), let target = fields.first(name: ":path"),
             [method, target].allSatisfy({ $0.utf8.allSatisfy { $0 > 0x20 && $0 != 0x7F } })
         else { return nil }
-        var head: HTTPRequestHead = HTTPRequestHead(
+        var head: HTTPRequestHead = .init(
             version: .http1_0, method: HTTPMethod(rawValue: method), uri: target)
         if let host = fields.first(name: ":authority") ?? fields.first(name: "host") {
             head.headers.add(name: "Host", value: host)
@@ -120,7 +120,7 @@ final class HTTP2Exchange: ChannelDuplexHandler {
             return context.writeAndFlush(self.wrapOutboundOut(.rstStream(.noError)), promise: promise)
         }
         guard mode == .output, self.hasAnswer else { return context.close(promise: promise) }
-        let end: HTTP2Frame.FramePayload.Data = HTTP2Frame.FramePayload.Data(
+        let end: HTTP2Frame.FramePayload.Data = .init(
             data: .byteBuffer(ByteBuffer()), endStream: true)
         let sent: EventLoopFuture<Void> = context.writeAndFlush(self.wrapOutboundOut(.data(end)))
         sent.assumeIsolated().whenSuccess { self.isComplete = true }

@@ -14,7 +14,7 @@ final class HTTP2Session: ChannelInboundHandler {
     private let loop: any EventLoop
     private var context: ChannelHandlerContext?
     /// The streams that are open, or whose request is not finished.
-    private let streams: AcceptedConnections = AcceptedConnections()
+    private let streams: AcceptedConnections = .init()
     let failure = HTTP2Failure()
     var idleMark: IdleConnections.Mark?
     private var open: Int = 0
@@ -35,7 +35,7 @@ final class HTTP2Session: ChannelInboundHandler {
         let api: HTTPAPI = self.pipeline.api
         self.idleMark?.noteBusy()
         let exchange = HTTP2Exchange(longestHead: self.limits.headers)
-        let connection: HTTPConnection = HTTPConnection(api: api, sweep: self.pipeline.sweeps.sweep(of: self.loop))
+        let connection: HTTPConnection = .init(api: api, sweep: self.pipeline.sweeps.sweep(of: self.loop))
         (connection.client, connection.exchange) = (self.client, exchange)
         connection.client.isMultiplexed = true
         connection.refusal = self.refusal ?? api.clients.admit(stream: stream, atLeast: self.limits.streams)
@@ -76,7 +76,7 @@ final class HTTP2Session: ChannelInboundHandler {
     /// The highest id lets the requests count that are on their way (RFC 9113 §6.8).
     private func part() {
         if exchange(&self.isParting, with: true) { return }
-        let frame: HTTP2Frame = HTTP2Frame(
+        let frame: HTTP2Frame = .init(
             streamID: .rootStream, payload: .goAway(lastStreamID: .maxID, errorCode: .noError, opaqueData: nil))
         self.context?.writeAndFlush(self.wrapOutboundOut(frame), promise: nil)
     }

@@ -37,11 +37,11 @@ public struct HTTPPipeline: Sendable {
         -> EventLoopFuture<Void>
     {
         let headers: Int = self.api.settings.connectionLimits.headers
-        var limits: NIOHTTPDecoderLimitConfiguration = NIOHTTPDecoderLimitConfiguration()
+        var limits: NIOHTTPDecoderLimitConfiguration = .init()
         (limits.maxHeaderFieldSize, limits.maxHeaderListSize, limits.maxHeaderFieldCount) = (headers, headers, 1000)
-        let decoder: HTTPRequestDecoder = HTTPRequestDecoder(
+        let decoder: HTTPRequestDecoder = .init(
             leftOverBytesStrategy: .dropBytes, limitConfiguration: limits)
-        let connection: HTTPConnection = HTTPConnection(api: self.api, sweep: self.sweeps.sweep(of: channel.eventLoop))
+        let connection: HTTPConnection = .init(api: self.api, sweep: self.sweeps.sweep(of: channel.eventLoop))
         (connection.refusal, connection.client) = (refusal, client)
         connection.idleMark = self.api.clients.idle.add(channel, of: client.address)
         try channel.pipeline.syncOperations.addHandler(connection.heads)
@@ -53,11 +53,11 @@ public struct HTTPPipeline: Sendable {
     private func serveHTTP2(_ channel: any Channel, _ client: ClientInfo, _ refusal: ClientConnections.Refusal?) throws
         -> EventLoopFuture<Void>
     {
-        let session: HTTP2Session = HTTP2Session(self, client, refusal, on: channel.eventLoop)
+        let session: HTTP2Session = .init(self, client, refusal, on: channel.eventLoop)
         session.idleMark = self.api.clients.idle.add(channel, of: client.address)
         let bound: NIOLoopBound<HTTP2Session> = NIOLoopBound(session, eventLoop: channel.eventLoop)
         let limits: ConnectionLimits = self.api.settings.connectionLimits
-        var configuration: NIOHTTP2Handler.Configuration = NIOHTTP2Handler.Configuration()
+        var configuration: NIOHTTP2Handler.Configuration = .init()
         configuration.connection.initialSettings = [
             HTTP2Setting(parameter: .maxConcurrentStreams, value: limits.streams),
             // Above this size, the decoder ends the connection. Below it, `HTTP2Exchange` refuses only the request.
@@ -67,7 +67,7 @@ public struct HTTPPipeline: Sendable {
         // A client that reloads cancels all of its blocking queries at once.
         configuration.connection.maximumRecentlyResetStreams = limits.streams
         configuration.stream.streamResetFrameRateLimit.maximumCount = 4 * limits.streams
-        let frames: NIOHTTP2Handler = NIOHTTP2Handler(
+        let frames: NIOHTTP2Handler = .init(
             mode: .server, eventLoop: channel.eventLoop, connectionConfiguration: configuration.connection,
             streamConfiguration: configuration.stream
         ) { stream in

@@ -80,7 +80,7 @@ extension HTTPAPI {
         else {
             return false
         }
-        let list: CachedList = CachedList(key: key, headerRules: headerRules, options: options)
+        let list: CachedList = .init(key: key, headerRules: headerRules, options: options)
         switch request.plan {
         case .handler, .handlerAfterRelay:
             guard let server = try? self.server else { return false }

@@ -220,7 +220,7 @@ public struct NodePods: Sendable {
         for check in checks where !check.serviceID.isEmpty && check.id.utf8.contains(UInt8(ascii: ":")) {
             // The checks of a pod are `ID:NAME` and `service:ID:NUMBER`.
             let parts: [Substring] = check.id.lowercased().split(separator: ":")
-            let id: String = String(parts.dropFirst(parts.first == "service" ? 1 : 0).first ?? "")
+            let id: String = .init(parts.dropFirst(parts.first == "service" ? 1 : 0).first ?? "")
             let holder: String = check.serviceID.lowercased()
             if owners[id] != nil, holder != id, holder != id + Self.sidecarSuffix {
                 evictions.append(.evictCheck(check.id))

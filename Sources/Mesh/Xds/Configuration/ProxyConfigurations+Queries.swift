@@ -92,7 +92,7 @@ extension QueryAnswer {
         self.init()
         guard response.status == 200, let body = try? JSONValue.parse([UInt8](response.body)).fields else {
             if response.status == 403 || response.status == 404 { self.result = QueryResult() }
-            let text: String = String(decoding: response.body.prefix(256), as: UTF8.self)
+            let text: String = .init(decoding: response.body.prefix(256), as: UTF8.self)
             // A removed link has only its text in the API.
             if text.hasPrefix(ClusterError.noPath.description) { self.result = QueryResult() }
             self.problem = "\(response.status) \(text)"

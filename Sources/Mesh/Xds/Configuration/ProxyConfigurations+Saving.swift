@@ -69,7 +69,7 @@ extension ProxyConfigurations {
         // `stop` cancels a save that is under way, and must then save by itself.
         defer { if Task.isCancelled { self.isUnsaved = true } }
         var (views, work): (CachedViews, Duration) = (CachedViews(), .zero)
-        let clock: ContinuousClock = ContinuousClock()
+        let clock: ContinuousClock = .init()
         work += clock.measure { views.keep(policy, of: .meshPolicy) }
         for name in self.core.catalogNames {
             let state: Registry? = try? await self.follower(.service(named: name)).state(within: time)

@@ -116,7 +116,7 @@ extension ProxyCore {
     }
 
     private mutating func setRows(_ registry: Registry, of topic: ViewTopic) {
-        let name: String = String(decoding: topic.local.key, as: UTF8.self)
+        let name: String = .init(decoding: topic.local.key, as: UTF8.self)
         let rows: [ServiceHealth] =
             if case .meshService = topic.local {
                 registry.meshEndpoints(of: name).value

@@ -25,7 +25,7 @@ struct AppliedExtension {
         case nil: break
         case .address(let host, let port):
             // A cluster that changes ends its running calls. So each server has its own.
-            let server: String = String(host.map { ".:".contains($0) ? Character("_") : $0 })
+            let server: String = .init(host.map { ".:".contains($0) ? Character("_") : $0 })
             self.cluster = "local_\(source.id)_\(source.usesGRPC ? "grpc" : "http")_\(server)_\(port)"
         case .upstream(let service):
             let upstream: ProxySnapshot.Upstream? = proxy.upstreams.first {

@@ -101,7 +101,7 @@ extension ProxySnapshot {
 
     /// `::` stands for both families on a node with IPv6, because checks come to 127.0.0.1. A gateway may have listeners for IPv4.
     func listening(_ address: String, _ port: Int) -> EnvoyAddress {
-        var result: EnvoyAddress = EnvoyAddress(address, port)
+        var result: EnvoyAddress = .init(address, port)
         result.socketAddress.ipv4Compat =
             self.isOnIPv6 && address == "::" && self.gatewayAddresses?.places.contains { isIPv4($0.address) } != true
         return result
@@ -234,7 +234,7 @@ extension ProxySnapshot {
         manager.httpProtocolOptions.defaultHostForHTTP10 = "localhost"
         // An offer may also name the protocol inside TLS (RFC 2817 §3.2).
         manager.httpProtocolOptions.ignoreHTTP11Upgrade = ["TLS/", "HTTP/1."].map { name in
-            var offer: EnvoyStringMatcher = EnvoyStringMatcher()
+            var offer: EnvoyStringMatcher = .init()
             (offer.prefix, offer.ignoreCase) = (name, true)
             return offer
         }

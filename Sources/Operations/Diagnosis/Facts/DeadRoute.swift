@@ -65,7 +65,7 @@ private struct Search {
         self.registry.forEachSidecar { sidecar in
             guard sidecars.insert(sidecar.name).inserted || parsed < Self.sidecarsMax else { return }
             parsed += 1
-            let block: ProxyBlock = ProxyBlock(stored: sidecar.proxyJSON)
+            let block: ProxyBlock = .init(stored: sidecar.proxyJSON)
             for upstream in block.upstreams where !upstream.isPreparedQuery && upstream.destinationPeer.isEmpty {
                 guard ["", self.datacenter].contains(upstream.datacenter) else { continue }
                 callers[upstream.destinationName.asciiLowercased] = block.destinationServiceName

@@ -20,7 +20,7 @@ public struct Examination: Sendable, Equatable, Codable {
     public var troubles: [String: [Trouble]] = [:]
     /// Nil while the server may not show its state, or if reading it took too long.
     public var catalog: CatalogFacts?
-    public var remarks: Remarks = Remarks()
+    public var remarks: Remarks = .init()
 
     /// A sync that takes so long is slow.
     public static let slowSync: UInt64 = 50

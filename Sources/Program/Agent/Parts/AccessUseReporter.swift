@@ -24,7 +24,7 @@ final class AccessUseReporter: NodePart {
     private let logger: Logger
     /// Writes the file. Nil on a client agent.
     private let files: BlockingThread?
-    private let task: BackgroundTask = BackgroundTask()
+    private let task: BackgroundTask = .init()
     /// The registrations that were there the last time.
     private let noted = Mutex<Set<[String]>>([])
     /// What no server has taken yet.
@@ -176,7 +176,7 @@ final class AccessUseReporter: NodePart {
     /// Each server knows the last uses of all tokens, so none is lost with a server.
     private func share(through server: Server) async {
         for part in self.uses.store?.tokens.parts ?? [] {
-            var report: AccessUseReport = AccessUseReport()
+            var report: AccessUseReport = .init()
             report.tokens = part
             await server.share(.accessUses(report))
         }

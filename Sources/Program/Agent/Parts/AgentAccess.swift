@@ -17,8 +17,8 @@ struct AgentAccess: NodePart {
     let uses: AccessUses?
     /// Nil on a server.
     private let storage: (file: StoredRightsFile, callers: AgentCallers)?
-    private let writing: BackgroundTask = BackgroundTask()
-    private let working: BackgroundTask = BackgroundTask()
+    private let writing: BackgroundTask = .init()
+    private let working: BackgroundTask = .init()
     private let work: @Sendable () async -> Void
 
     init(_ node: NodeContext, migration: ServerMigration?) throws(AgentFailure) {
@@ -33,7 +33,7 @@ struct AgentAccess: NodePart {
             self.storage = nil
             self.work = {}
         case .server(let server):
-            let callers: ServerCallers = ServerCallers(
+            let callers: ServerCallers = .init(
                 cluster: server, settings: configuration.access, slots: slots, uses: uses,
                 firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() },
                 awaitCopy: { secret in

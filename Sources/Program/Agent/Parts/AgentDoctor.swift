@@ -25,7 +25,7 @@ struct AgentDoctor: Sendable {
         _ node: NodeContext, local: LocalAgent, mesh: NodeMesh, callers: any CallerDirectory, backups: BackupScheduler?,
         migration: ServerMigration?, tally: TrafficTally
     ) {
-        let check: SelfCheck = SelfCheck(
+        let check: SelfCheck = .init(
             folder: node.configuration.dataDirectory, agent: local, proxies: { await mesh.proxies() },
             certificates: { await mesh.otherCertificates() + mesh.certificates.manager.certificates() },
             others: {
@@ -51,12 +51,12 @@ struct AgentDoctor: Sendable {
                             ?? [])
                 },
             ]
-            let examiner: Examiner = Examiner(
+            let examiner: Examiner = .init(
                 server, callers: callers, check: check, authority: mesh.authority, checks: checks)
             self.gatherer = Gatherer(server, check: check, examiner: examiner)
             self.work = { await examiner.run() }
         case .agent(let link):
-            let sender: NoticeSender = NoticeSender(link, check: check, slots: callers.slots)
+            let sender: NoticeSender = .init(link, check: check, slots: callers.slots)
             link.observe { [weak sender] in sender?.handle($0) }
             self.gatherer = Gatherer(link, check: check, examiner: nil)
             self.work = { await sender.run() }

@@ -20,7 +20,7 @@ struct AgentMesh: NodePart {
     let vault: VaultAuthority?
     let questions: any MeshQuestions
     private let role: NodeRole
-    private let task: BackgroundTask = BackgroundTask()
+    private let task: BackgroundTask = .init()
 
     init(
         _ node: NodeContext, _ local: LocalAgent, callers: any CallerDirectory, links: (any DatacenterAPI)?,

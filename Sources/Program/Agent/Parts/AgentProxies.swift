@@ -19,7 +19,7 @@ final class AgentProxies: NodePart {
     private let node: NodeContext
     private let certificates: ListenerCertificates
     private let agent: LocalAgent
-    private let connectionChecks: BackgroundTask = BackgroundTask()
+    private let connectionChecks: BackgroundTask = .init()
     private let intentions: IntentionReporter
     private let reporting: BackgroundTask = .init()
     /// The certificates of `ports.grpc_tls`.

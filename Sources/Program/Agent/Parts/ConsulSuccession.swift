@@ -33,7 +33,7 @@ final class ConsulSuccession: NodePart {
         self.node = node
         switch node.role {
         case .server(let server):
-            let migration: ServerMigration = ServerMigration(
+            let migration: ServerMigration = .init(
                 cluster: server, sealer: server.sealer, leads: { server.isLeader }, links: { server.datacenters },
                 logger: node.logger)
             (self.relay, self.migration) = (migration, migration)
@@ -107,7 +107,7 @@ final class ConsulSuccession: NodePart {
         {
             member.address.host = host.bytes
         }
-        let standIn: GossipStandIn = GossipStandIn(
+        let standIn: GossipStandIn = .init(
             replacing: member, servers: move.servers, wire: try folder.gossipWire(),
             now: SystemClock.wallTime() / 1_000_000_000, group: self.node.group, logger: self.node.logger)
         let port: Int = self.node.configuration.ports.gossip

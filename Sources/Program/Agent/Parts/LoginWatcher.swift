@@ -33,7 +33,7 @@ struct LoginWatcher: Sendable {
 
 extension CrowdedMethod {
     var finding: Finding {
-        let raised: String = String(UInt32(clamping: max(self.limit, self.tokens) * 2))
+        let raised: String = .init(UInt32(clamping: max(self.limit, self.tokens) * 2))
         return Finding(
             "login-tokens-high", self.tokens < self.limit ? .warning : .critical, subjects: [self.name],
             summary: "The auth method \(self.name) has \(self.tokens) tokens, and refuses logins at \(self.limit).",

@@ -54,7 +54,7 @@ extension [any NodePart] {
 struct Job: NodePart {
     private let end: StopStage
     private let work: @Sendable () async -> Void
-    private let task: BackgroundTask = BackgroundTask()
+    private let task: BackgroundTask = .init()
 
     init(until end: StopStage = .work, _ work: @escaping @Sendable () async -> Void) {
         self.end = end

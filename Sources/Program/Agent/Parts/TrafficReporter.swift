@@ -17,7 +17,7 @@ final class TrafficReporter: NodePart {
     private let role: NodeRole
     private let path: String
     private let logger: Logger
-    private let task: BackgroundTask = BackgroundTask()
+    private let task: BackgroundTask = .init()
 
     private static let interval = Nanoseconds.seconds(10)
 

@@ -14,7 +14,7 @@ final class Signals: Sendable {
             (SIGTERM, .stop(leaving: configuration.leaveOnTerminate)),
             (SIGINT, .stop(leaving: !configuration.skipLeaveOnInterrupt)), (SIGHUP, .reload),
         ]
-        let queue: DispatchQueue = DispatchQueue(label: "serai.signals")
+        let queue: DispatchQueue = .init(label: "serai.signals")
         self.sources = endings.map { number, ending in
             SignalSource(number, on: queue) {
                 if case .stop = ending, requests.isStopping { _exit(1) }

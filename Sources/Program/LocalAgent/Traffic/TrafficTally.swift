@@ -4,7 +4,7 @@ import Units
 /// Counts the calls of the services beside this agent.
 public final class TrafficTally: Sendable {
     private struct Series {
-        var counts: TrafficCounts = TrafficCounts()
+        var counts: TrafficCounts = .init()
         var lastCall: Instant
     }
 
@@ -26,7 +26,7 @@ public final class TrafficTally: Sendable {
     public init(most: Int = 20_000) { self.most = most }
 
     public func add(_ counts: TrafficCounts, to pair: TrafficPair, at now: Instant) {
-        let whole: TrafficPair = TrafficPair(source: pair.source, destination: pair.destination)
+        let whole: TrafficPair = .init(source: pair.source, destination: pair.destination)
         self.state.withLock { state in
             state.total.makeRoom(for: whole, within: self.most) { $0.lastCall }
             state.total[whole, default: Series(lastCall: now)].counts += counts

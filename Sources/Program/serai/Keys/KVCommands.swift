@@ -226,7 +226,7 @@ struct KVDelete: AsyncParsableCommand {
     /// Nil if the server does not tell.
     private func wayBack(from index: String?) async -> String? {
         guard let index, UInt64(index) != nil else { return nil }
-        let prefix: String = String((self.arguments.first ?? "").trimmingPrefix("/"))
+        let prefix: String = .init((self.arguments.first ?? "").trimmingPrefix("/"))
         let query: [(String, String?)] = [("of", "key:\(prefix)*"), ("modify-index", index), ("limit", "1")]
         guard let reply = try? await self.api.client().send(.GET, HistoryOptions.path, query: query),
             reply.status == 200,

@@ -89,7 +89,7 @@ struct LockCommand: AsyncParsableCommand {
 
     /// Consul's clients remove `.` and `..` from a prefix, and Serai 0.3 keeps them. Two locks exclude both.
     private func holders(of prefix: String, _ store: LockStore) -> [any LockHolder] {
-        let clean: String = String(decoding: cleanedPath(Array(prefix.utf8)).dropFirst(), as: UTF8.self)
+        let clean: String = .init(decoding: cleanedPath(Array(prefix.utf8)).dropFirst(), as: UTF8.self)
         var exact: LockStore = store
         exact.isExact = true
         return (clean == prefix ? [(prefix, store)] : [(prefix, exact), (clean, store)]).map {

@@ -32,7 +32,7 @@ struct BackupInput: Sendable {
 
     init(copying what: String, _ pieces: ByteSource) async throws {
         self.file = try OpenFile.temporary()
-        var progress: TransferProgress = TransferProgress(what)
+        var progress: TransferProgress = .init(what)
         defer { progress.finish() }
         while let piece = try await pieces() {
             try self.file.write(Array(buffer: piece))

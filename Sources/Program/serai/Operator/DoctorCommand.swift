@@ -9,7 +9,7 @@ import Units
 import WebClient
 
 struct DoctorCommand: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration: CommandConfiguration = .init(
         commandName: "doctor", abstract: "Troubleshoots the cluster: finds problems and suggests fixes",
         discussion: """
             Checks quorum, replication lag, disks, clocks, certificates, versions, links, client agents, tokens, proxies, routes and \
@@ -29,7 +29,7 @@ struct DoctorCommand: AsyncParsableCommand {
     func run() async throws {
         let report: Report = await self.report()
         if self.api.format == .json {
-            var writer: JSONWriter = JSONWriter(pretty: true)
+            var writer: JSONWriter = .init(pretty: true)
             report.write(to: &writer)
             Output.line(writer.text().trimmed)
         } else {
@@ -140,10 +140,10 @@ struct DoctorCommand: AsyncParsableCommand {
 
     /// Programs get a report whatever happens.
     private static func failure(_ client: APIClient?, _ summary: String, remedy: String, command: String) -> Report {
-        let finding: Finding = Finding(
+        let finding: Finding = .init(
             "doctor-failed", .critical, subjects: client.map { [CommandFailure($0.base).text] } ?? [],
             summary: CommandFailure(summary).text, remedy: remedy, command: command)
-        var report: Report = Report([finding])
+        var report: Report = .init([finding])
         report.unseen = [Unseen("the whole cluster", why: "the agent has sent no report")]
         return report
     }

@@ -174,7 +174,7 @@ struct RemainingServer {
     func demandRecovery(mustAnswer: Bool) async throws {
         try await Self.working(in: self.directory) {
             let credentials: NodeCredentials = try self.credentials()
-            let files: GenerationFiles = GenerationFiles(in: self.directory)
+            let files: GenerationFiles = .init(in: self.directory)
             guard let newest = try self.successor ?? files.read(.newest, of: credentials.identity.clusterID) else {
                 return
             }
@@ -182,7 +182,7 @@ struct RemainingServer {
             if newest.survivor.id == credentials.identity.nodeID {
                 if !mustAnswer { return }
             } else {
-                let gate: GenerationGate = GenerationGate(follows: false)
+                let gate: GenerationGate = .init(follows: false)
                 let survey: Survey = try await self.survey(of: [newest.survivor.address], as: credentials, gate)
                 guard !survey.outdated.isEmpty, gate.newest == newest else {
                     if mustAnswer { try await self.demandServer(of: newest, as: credentials) }

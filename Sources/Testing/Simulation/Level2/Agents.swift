@@ -230,7 +230,7 @@ final class Agents: @unchecked Sendable {
         }
         if let command = question.command {
             // With an author, the leader also applies its open proposals to a copy of its state.
-            let author: WriteAuthor = WriteAuthor(.client, token: "", caller: .everybody)
+            let author: WriteAuthor = .init(.client, token: "", caller: .everybody)
             server.propose(command, identity: name, timeout: .seconds(10), number: question.number, by: author) {
                 if !server.isOver { answer(.written($0)) }
             }

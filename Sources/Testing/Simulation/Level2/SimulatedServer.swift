@@ -34,9 +34,9 @@ final class SimulatedServer: @unchecked Sendable {
     let identity: LocalIdentity
     let forwarded = ForwardedWrites<SimulatedLine>()
     var calls = OpenCalls()
-    let viewCache: ViewCache = ViewCache()
+    let viewCache: ViewCache = .init()
     let observations = PeerObservations()
-    var leases: AgentLeases = AgentLeases()
+    var leases: AgentLeases = .init()
     /// Level 5.
     private(set) var copying: CopyProcess?
     /// The number is unique among all server processes of this world.

@@ -82,7 +82,7 @@ final class AgentProcess: @unchecked Sendable {
 
     private func connection(to address: String) -> AgentConnection {
         if let open = self.connections[address] { return open }
-        let connection: AgentConnection = AgentConnection(
+        let connection: AgentConnection = .init(
             self.fleet, agent: self.number, slot: self.fleet.slot(at: address)
         ) {
             [unowned self] in
@@ -111,7 +111,7 @@ final class AgentProcess: @unchecked Sendable {
         case .lookUp(let name, let number):
             self.later(.zero) { self.tellLink { $0.lookedUp(number, places: [name], at: $1) } }
         case .askLease(let address, let isFirst, let number):
-            var request: PeerRequest = PeerRequest()
+            var request: PeerRequest = .init()
             (request.leaseKeep.node, request.leaseKeep.isFirst) = (Self.name(self.number), isFirst)
             self.connection(to: address).call(request, timeout: self.link.answerTime) { result in
                 self.tellLink { $0.answered(number, result, at: $1) }
@@ -129,8 +129,8 @@ final class AgentProcess: @unchecked Sendable {
 
     /// Level 2 runs the product's code for registrations.
     private func register(at server: String) {
-        var request: PeerRequest = PeerRequest()
-        var register: LogRegister = LogRegister()
+        var request: PeerRequest = .init()
+        var register: LogRegister = .init()
         (register.node.name, register.node.id) = (Self.name(self.number), Self.id(self.number).uuid)
         register.node.address = "10.2.0.\(self.number + 1)"
         register.checks = [Replica.healthCheck(of: register.node.name, alive: true)]
@@ -146,7 +146,7 @@ final class AgentProcess: @unchecked Sendable {
         guard self.now < deadline else { return done(nil) }
         func again() { self.later(.milliseconds(50)) { self.forward(http, until: deadline, done) } }
         guard let server = self.link.server else { return again() }
-        var request: PeerRequest = PeerRequest()
+        var request: PeerRequest = .init()
         request.http = http
         self.connection(to: server).call(request, timeout: deadline.since(self.now)) { result in
             guard case .success(let response) = result, !self.isOver else { return again() }

@@ -34,7 +34,7 @@ enum Subject: Hashable, CustomStringConvertible {
     func command(_ value: UInt32) -> LogCommand {
         switch self {
         case .service:
-            var command: LogCommand = LogCommand()
+            var command: LogCommand = .init()
             (command.register.node.name, command.register.node.address) = ("outside", "192.0.2.1")
             (command.register.service.name, command.register.service.port) = ("db", value)
             return command
@@ -66,7 +66,7 @@ struct CommittedState {
         var until: UInt64 = .max
     }
 
-    private(set) var registry: Registry = Registry()
+    private(set) var registry: Registry = .init()
     private var versions: [Subject: [Version]] = [:]
     /// When the documents of each token were written last, even without an effect.
     private(set) var tokenChanges: [UInt64] = Array(repeating: 0, count: SimulatedTokens.count)

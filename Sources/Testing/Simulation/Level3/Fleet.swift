@@ -24,7 +24,7 @@ final class Fleet: @unchecked Sendable {
     private static let lookGap: UInt64 = 50 * SwarmOptions.millisecond
 
     private(set) var agents: [ObservedAgent] = []
-    private(set) var state: CommittedState = CommittedState()
+    private(set) var state: CommittedState = .init()
     private var sawLeaderAt: UInt64 = 0
     /// True if the servers must be replaced by new ones.
     private(set) var wantsNewServers: Bool = false
@@ -39,7 +39,7 @@ final class Fleet: @unchecked Sendable {
     private var expiring = ExpiringRows()
     private var troubledAt: UInt64 = 0
     private var lastValue: UInt32 = 0
-    private var backup: Registry = Registry()
+    private var backup: Registry = .init()
     /// The time from which the operator tries to restore the backup.
     private var restoresAt: UInt64?
     /// The times at which the leader changed or a server stood still.
@@ -209,7 +209,7 @@ final class Fleet: @unchecked Sendable {
     }
 
     private func nextCommand() -> LogCommand {
-        var command: LogCommand = LogCommand()
+        var command: LogCommand = .init()
         if !self.state.registry.hasDocuments {
             command.setFeatureLevel.level = Registry.boundedLevel
             return command
@@ -233,7 +233,7 @@ final class Fleet: @unchecked Sendable {
         begin.restoreBegin.totalBytes = UInt64(rows.count)
         begin.restoreBegin.sha256 = .init(backup.hashes.restorable)
         chunk.restoreChunk.data = .init(rows)
-        var command: LogCommand = LogCommand()
+        var command: LogCommand = .init()
         command.batch.commands = [begin, chunk, commit]
         return command
     }

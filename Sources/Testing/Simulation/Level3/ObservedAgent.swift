@@ -21,7 +21,7 @@ final class ObservedAgent {
     let number: Int
     private unowned let fleet: Fleet
     private(set) var process: AgentProcess?
-    private var disk: AgentProcess.Disk = AgentProcess.Disk()
+    private var disk: AgentProcess.Disk = .init()
     /// For each subject: the oldest of its versions that fits all answers so far, and since when.
     private var floors: [Subject: [(version: Int, since: UInt64)]] = [:]
     /// The time since which the agent must know a subject without servers.

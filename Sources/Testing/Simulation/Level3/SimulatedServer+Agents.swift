@@ -28,7 +28,7 @@ extension SimulatedServer: AgentPorts {
     ) -> Task<Void, Never> {
         Task(executorPreference: self.time.tasks) {
             if self.isOver { return }
-            var response: PeerResponse = PeerResponse()
+            var response: PeerResponse = .init()
             switch request.kind {
             case .leaseKeep(let keep): response = await self.agentService.answer(keep, from: AgentProcess.id(agent))
             case .view(let view): response = await self.agentService.answer(view)

@@ -5,7 +5,7 @@ import Units
 extension Simulation {
     /// - Parameter world: replaced whenever a backup is restored into new servers.
     static func play(agentsIn world: inout World) -> Outcome {
-        let fleet: Fleet = Fleet(in: world)
+        let fleet: Fleet = .init(in: world)
         defer { fleet.end() }
         world.begin()
         while world.run(to: world.options.safetyPhase, until: { fleet.wantsNewServers }) {
@@ -33,8 +33,8 @@ extension Simulation {
 extension SwarmOptions {
     /// The invariants of agents are about time, so Raft has its usual settings and the network its usual speed.
     static func ofAgents(seed: UInt64) -> SwarmOptions {
-        var random: SimulationRandom = SimulationRandom(seed: seed, concern: "options of level 3")
-        var options: SwarmOptions = SwarmOptions()
+        var random: SimulationRandom = .init(seed: seed, concern: "options of level 3")
+        var options: SwarmOptions = .init()
         (options.servers, options.clients) = (random.chance(0.25) ? 5 : 3, 0)
         options.safetyPhase = random.within(40...90) * Self.second
         options.delay = random.within(200_000...5_000_000)

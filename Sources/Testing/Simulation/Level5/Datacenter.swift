@@ -12,7 +12,7 @@ final class Datacenter: @unchecked Sendable {
     unowned let all: Datacenters
     let name: String
     private(set) var world: World
-    private(set) var state: Registry = Registry()
+    private(set) var state: Registry = .init()
     var backup: Registry?
     /// False if the operator leaves a held copy as it is.
     var accepts: Bool = true

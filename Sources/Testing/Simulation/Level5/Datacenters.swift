@@ -18,7 +18,7 @@ final class Datacenters: @unchecked Sendable {
 
     private(set) var members: [Datacenter] = []
     var random: SimulationRandom
-    var checks: CopyChecks = CopyChecks()
+    var checks: CopyChecks = .init()
     var isWriting: Bool = true
     private(set) var now: UInt64 = 0
     /// The events, by the number of their step.
@@ -154,7 +154,7 @@ final class Datacenters: @unchecked Sendable {
 
     private func operate(_ member: Datacenter) {
         self.later(self.random.exponential(mean: Self.second / 4)) { self.operate(member) }
-        var command: LogCommand = LogCommand()
+        var command: LogCommand = .init()
         if !member.hasLinks {
             command.setFeatureLevel.level = Registry.linksLevel
             return member.propose(command)

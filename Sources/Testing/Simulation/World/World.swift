@@ -340,7 +340,7 @@ final class World {
     /// Ends this world. The result has new, empty servers, and continues the time and the trace.
     func successor() -> World {
         self.end()
-        let next: World = World(
+        let next: World = .init(
             seed: Digest.mixed(self.seed ^ self.now), level: self.level, options: self.options, canary: self.hasCanary,
             traceCapacity: 0, echo: nil)
         (next.now, next.trace, next.tally) = (self.now, self.trace, self.tally)

@@ -104,7 +104,7 @@ import Units
     @Test func whatWasDeregisteredDoesNotComeBackWithABackup() {
         var agent: Script = self.withWeb()
         var backup: CatalogNode = self.rows(agent)
-        var theirs: LogService = LogService()
+        var theirs: LogService = .init()
         theirs.id = "external"
         backup.services.append(theirs)
         _ = agent.request(.removeService("web"), 2)
