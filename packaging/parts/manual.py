@@ -21,8 +21,7 @@ def escaped(text: str) -> str:
 
 def listed(text: str, heading: str) -> dict[str, str]:
     """The lines `name    what it does` below a heading."""
-    part = text.partition(f"{heading}\n")[2].partition("\n\n")[0]
-    return {words[0]: words[1].strip() for line in part.splitlines() if len(words := line.split(None, 1)) == 2}
+    return dict(re.findall(r"(?m)^    (\S+) +(\S.*)$", text.partition(f"{heading}\n")[2]))
 
 
 # Two spaces, a flag, an argument or a subcommand, and its meaning on the same line or on the next lines.
@@ -39,7 +38,7 @@ def body(text: str) -> list[str]:
         heading = re.fullmatch(r"([A-Z][A-Z ]*[A-Z]):(?: (.*))?", line)
         term = TERM.fullmatch(line)
         if heading:
-            in_list = heading[1] not in ("OVERVIEW", "USAGE")
+            in_list = heading[1] not in ("OVERVIEW", "USAGE", "EXAMPLES")
             lines += [f".SS {heading[1].capitalize()}"] if heading[1] != "OVERVIEW" else []
             lines += [escaped(heading[2])] if heading[2] else []
         elif term and (in_list or term[1].startswith("-")):

@@ -41,8 +41,8 @@ public enum Help {
     }
 
     /// One line for each command: `name    what it does`.
-    public static func list(_ commands: [any ParsableCommand.Type]) -> String {
-        let width = (commands.map { $0._commandName.count }.max() ?? 0) + 4
+    public static func list(_ commands: [any ParsableCommand.Type], nameWidth: Int = 0) -> String {
+        let width: Int = max(commands.map { $0._commandName.count }.max() ?? 0, nameWidth) + 4
         return commands.map { command in
             "    " + command._commandName.padded(to: width) + command.configuration.abstract
         }.joined(separator: "\n")

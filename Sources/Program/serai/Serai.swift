@@ -57,6 +57,11 @@ public struct Serai: AsyncParsableCommand {
             Output.line(Version.text)
             return 0
         }
+        if arguments.first == "help", case let topic = arguments.dropFirst().prefix(while: { !$0.hasPrefix("-") }),
+            let name = topic.first, name != "help"
+        {
+            return await invoke(Array(topic) + ["-help"])
+        }
         guard let first = arguments.first, !["-h", "-help", "--help", "help"].contains(first) else {
             if arguments.isEmpty {
                 Output.error(usage)
@@ -94,7 +99,7 @@ public struct Serai: AsyncParsableCommand {
             if let hint = hint(for: failure.refusal?.cause) { Output.error(hint) }
             return 1
         } catch {
-            let code = tell(error)
+            let code = tell(error, of: arguments)
             // These commands use exit code 1 for a denied connection or a warning, so errors must use another code.
             let isQuestion = [["intention", "check"], ["connect", "explain"], ["doctor"]].contains {
                 arguments.starts(with: $0)
@@ -145,23 +150,19 @@ public struct Serai: AsyncParsableCommand {
     }
 
     /// Prints help to standard output and returns 0, or prints errors in flags and arguments to standard error and returns 1.
-    private static func tell(_ error: any Error) -> Int32 {
+    private static func tell(_ error: any Error, of arguments: [String]) -> Int32 {
         let code = exitCode(for: error)
         let text = Help.ownFlagsFirst(Help.singleDashed(fullMessage(for: error)))
             .replacing("[<options>]", with: "[flags]")
         if code.isSuccess {
-            Output.line(text)
+            Output.line(Overview.addingExamples(to: text, for: arguments))
             return 0
         }
         Output.error(text.isEmpty ? "\(error)" : text)
         return 1
     }
 
-    private static var usage: String {
-        "Usage: \(Invocation.programName) [-version] [-help] <command> [flags] [arguments]\n\nAvailable commands are:\n"
-            + Help.list(commands)
-            + "\n\n\(Invocation.programName) <command> -help shows the flags of a command. Write flags with one dash or two, before the arguments."
-    }
+    private static var usage: String { Overview.text(of: commands) }
 }
 
 enum Version {

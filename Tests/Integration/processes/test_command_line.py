@@ -168,6 +168,9 @@ def test_help_and_wrong_words():
     fails("nope", beginning("Usage: serai "), 127)
     fails("", beginning("Usage: serai "), 127)
     expect("--help", beginning("Usage: serai "), "")
+    expect("help kv", beginning("Usage: serai kv <subcommand>"), "")
+    for command in ("kv put", "agent"):
+        assert f"EXAMPLES:\n    serai {command} " in run(SERAI, "help", *command.split()).stdout
     fails("membres", containing("did you mean serai members?"), 127)
     fails("kv gte", containing("did you mean serai kv get?"))
     fails("acl policy list", containing("(ACL support disabled)\nAccess control is off."))

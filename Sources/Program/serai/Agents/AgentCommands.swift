@@ -14,7 +14,8 @@ struct AgentCommand: AsyncParsableCommand {
 
     func run() async throws {
         if self.arguments.contains(where: { ["-h", "-help", "--help"].contains($0) }) {
-            return Output.line("Usage: \(Invocation.programName) agent [flags]\n\n" + AgentFlags.help)
+            let usage: String = "Usage: \(Invocation.programName) agent [flags]\n\n"
+            return Output.line(usage + Overview.examples(of: ["agent"]) + "FLAGS:\n" + AgentFlags.help)
         }
         let settings: AgentConfiguration
         do {
