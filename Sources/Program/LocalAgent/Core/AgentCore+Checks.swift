@@ -116,15 +116,16 @@ extension AgentCore {
         return try self.putting(definition, configured: configured)
     }
 
-    /// The change that registers a check. Empty if the check is already registered like this. But a TTL check restarts its time,
-    /// and a check that the catalog has refused is sent again.
+    /// The change that registers a check. Empty if the check is already registered like this. But a TTL check restarts its time
+    /// if a program registers it, and a check that the catalog has refused is sent again. A reload is no sign of life.
     func putting(_ written: CheckDefinition, configured: Bool) throws(LocalAgentError) -> [RowChange] {
         var definition = written.inRange(self.settings)
         definition.id = definition.effectiveID
         try definition.vet(self.settings)
         if let refusal = self.refusal(ofScript: definition, configured: configured) { throw .failed(refusal) }
         let old = self.rows.checks[ByteKey(definition.id)]
-        if let old, old.definition == definition, old.configured == configured, !definition.isTTL, !old.mark.isRejected
+        if let old, old.definition == definition, old.configured == configured, configured || !definition.isTTL,
+            !old.mark.isRejected
         {
             return []
         }

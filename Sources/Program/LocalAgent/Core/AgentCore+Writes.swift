@@ -13,6 +13,9 @@ extension AgentCore {
         var pending: [Request] = []
         /// TTL checks whose last report is not on disk yet.
         var reports: Set<ByteKey> = []
+        /// TTL checks whose last report the disk has refused, and the time of the next attempt.
+        var refusedReports: Set<ByteKey> = []
+        var retryAt: Instant = .start
         /// Removes rows that the agent found at its start and that belong to nothing.
         var orphans: [StoredChange] = []
         /// The token of the start, which waits for that.
@@ -143,7 +146,7 @@ extension AgentCore {
                 (stored.status, stored.output) == (report.status, report.output),
                 report.expiresAt &- stored.expiresAt < Self.longestRenewal.rawValue
             {
-                let renewal: StoredRenewal = StoredRenewal(from: stored.expiresAt, until: report.expiresAt)
+                let renewal: StoredRenewal = .init(from: stored.expiresAt, until: report.expiresAt)
                 self.directives.append(.renew(id: key.description, renewal))
                 continue
             }
@@ -210,8 +213,11 @@ extension AgentCore {
         // If the disk still has a finished removal, the next start sends it to the catalog again.
         for key in transaction.finishedRemovals { self.forgetRemoval(key) }
         if transaction.hasOrphans { self.answer(self.writes.starter) }
-        for (key, report) in transaction.reports { self.rows.checks[key]?.storedReport = failure == nil ? report : nil }
-        if let failure { return self.refuse(transaction, failure) }
+        if let failure { return self.refuse(transaction, failure, at: now) }
+        for (key, report) in transaction.reports {
+            self.rows.checks[key]?.storedReport = report
+            self.writes.refusedReports.remove(key)
+        }
         let changes = transaction.requests.flatMap(\.changes)
         if !changes.isEmpty {
             for change in changes { self.apply(change, at: now) }
@@ -232,9 +238,28 @@ extension AgentCore {
         }
     }
 
-    private mutating func refuse(_ transaction: Transaction, _ failure: String) {
+    /// Writes the reports again that the disk has refused. Their checks may not report for a long time.
+    mutating func retryReports(at now: Instant) {
+        guard !self.writes.refusedReports.isEmpty, now >= self.writes.retryAt else { return }
+        self.writes.refusedReports = self.writes.refusedReports.filter { self.rows.checks[$0]?.report != nil }
+        self.writes.reports.formUnion(self.writes.refusedReports)
+    }
+
+    private mutating func refuse(_ reports: [ByteKey], _ failure: String, at now: Instant) {
+        if self.writes.refusedReports.isEmpty { self.trace(.notWritten(.reports, reason: failure)) }
+        self.writes.refusedReports.formUnion(reports)
+        self.writes.retryAt = now + .seconds(2)
+        for key in reports {
+            guard let stored = self.rows.checks[key]?.storedReport else { continue }
+            // The disk may still say `passing`. A renewal needs no new space, so it can let that report expire.
+            self.directives.append(.renew(id: key.description, StoredRenewal(from: stored.expiresAt, until: 1)))
+            self.rows.checks[key]?.storedReport = nil
+        }
+    }
+
+    private mutating func refuse(_ transaction: Transaction, _ failure: String, at now: Instant) {
         if !transaction.finishedRemovals.isEmpty { self.trace(.notWritten(.finishedRemovals, reason: failure)) }
-        if !transaction.reports.isEmpty { self.trace(.notWritten(.reports, reason: failure)) }
+        if !transaction.reports.isEmpty { self.refuse(transaction.reports.map(\.key), failure, at: now) }
         if transaction.hasOrphans { self.trace(.notWritten(.rowsWithoutOwner, reason: failure)) }
         for (request, _) in transaction.requests {
             if case .removeOverdueService = request.what { self.trace(.overdueServiceStays(reason: failure)) }

@@ -97,6 +97,7 @@ public struct AgentCore: Sendable {
             self.nextLook = now + self.settings.reapInterval
             self.noticeLoss(isInCatalog: isInCatalog, at: now)
             self.lookForOverdueServices(at: now)
+            self.retryReports(at: now)
         }
         if let round = self.outputs.nextRound, now >= round { self.beginOutputRound(at: now) }
         self.endOverdueConfirmations(at: now)

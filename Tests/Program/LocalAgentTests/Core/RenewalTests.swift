@@ -96,6 +96,33 @@ private struct Heartbeats {
         #expect(agent.remaining ?? .zero > .seconds(86_400 - 60))
     }
 
+    @Test(arguments: [false, true]) func aFailureThatTheDiskRefusedOutlastsACrash(diskRecovers: Bool) {
+        var agent = Heartbeats()
+        agent.report("passing")
+        agent.finishWrites()
+        agent.pass(.seconds(1))
+        agent.report("warning")
+        for _ in 0..<3 {
+            agent.finishWrite(failure: "full")
+            agent.pass(.seconds(2))
+            agent.tell { $0.tick(isInCatalog: true, at: $1) }
+        }
+        if diskRecovers { agent.finishWrites() }
+        agent.start()
+        #expect(agent.script.core.state.checks.map(\.status) == [diskRecovers ? "warning" : "critical"])
+    }
+
+    @Test(arguments: [false, true]) func onlyAProgramRestartsTheTimeByRegistering(configured: Bool) {
+        var agent = Heartbeats()
+        let check = ttlCheck("c") { $0.ttl = Heartbeats.ttl }
+        for token in UInt64(3)...4 {
+            agent.remaining = nil
+            agent.tell { $0.request(.putCheck(check, configured: configured), token: token, at: $1) }
+            agent.finishWrites()
+        }
+        #expect(agent.remaining == (configured ? nil : Heartbeats.ttl))
+    }
+
     /// A stop must also work for a version that reads no renewals.
     @Test(arguments: UInt64(1)...200) func aRestartNeitherShortensNorLengthensTheTime(seed: UInt64) {
         var (agent, random) = (Heartbeats(), SplitMix64(seed: seed))
