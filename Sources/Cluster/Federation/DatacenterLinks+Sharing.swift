@@ -49,6 +49,8 @@ final class Sharing: Sendable {
 
 extension Contact: PrimaryLink {
     fileprivate func freshRoster() async throws -> Membership.Roster? {
+        // After a pause of the link, the copy may be current before the first probe has ended.
+        for _ in 0..<30 where self.reach.usable.isEmpty { try await Task.sleep(for: .milliseconds(100)) }
         guard let address = self.reach.usable.first else { return nil }
         let probe = PeerRequest(.probe, Probe(address: "", rosterVersion: 0))
         let response: ProbeResponse = try await self.pool.connection(to: address).call(probe, timeout: .seconds(6))
