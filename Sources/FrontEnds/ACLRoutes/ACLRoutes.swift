@@ -46,12 +46,18 @@ public struct ACLRoutes {
     private var policyRoutes: [Route] {
         [
             Route(.get, "/v1/acl/policies", AccessPolicyHandlers.list, of: .acl, needs: .single(.read, .acl)),
-            Route(.get, "/v1/acl/policy/*", AccessPolicyHandlers.read, of: .acl, needs: .single(.read, .acl)),
             Route(
-                .get, "/v1/acl/policy/name/*", AccessPolicyHandlers.readByName, of: .acl, needs: .single(.read, .acl)),
+                .get, "/v1/acl/policy/*", AccessPolicyHandlers.read, of: .acl, needs: .single(.read, .acl),
+                traits: .small),
+            Route(
+                .get, "/v1/acl/policy/name/*", AccessPolicyHandlers.readByName, of: .acl, needs: .single(.read, .acl),
+                traits: .small),
             Route(.get, "/v1/acl/roles", AccessRoleHandlers.list, of: .acl, needs: .single(.read, .acl)),
-            Route(.get, "/v1/acl/role/*", AccessRoleHandlers.read, of: .acl, needs: .single(.read, .acl)),
-            Route(.get, "/v1/acl/role/name/*", AccessRoleHandlers.readByName, of: .acl, needs: .single(.read, .acl)),
+            Route(
+                .get, "/v1/acl/role/*", AccessRoleHandlers.read, of: .acl, needs: .single(.read, .acl), traits: .small),
+            Route(
+                .get, "/v1/acl/role/name/*", AccessRoleHandlers.readByName, of: .acl, needs: .single(.read, .acl),
+                traits: .small),
             Route(
                 .get, "/v1/acl/templated-policies", AccessTemplateHandlers.list, of: .acl, needs: .single(.read, .acl)),
             Route(

@@ -136,10 +136,10 @@ public struct AgentRoutes {
                 .put, "/v1/event/fire/*", self.events.fire, of: .event, needs: .named(.write, .event), retry: .numbered),
             Route(
                 .get, NodePath.events, self.events.everywhere, of: .event, needs: .byContent, lists: .events,
-                audit: .internalCall, traits: [.repeatsBodies, .sharesCalls]),
+                audit: .internalCall, traits: [.repeatsBodies, .sharesCalls, .small]),
             Route(
                 .get, "/v1/event/list", self.events.list, of: .event, needs: .byContent, lists: .events,
-                answeredBy: .thisNode),
+                answeredBy: .thisNode, traits: .small),
         ]
     }
 }
