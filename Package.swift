@@ -119,7 +119,7 @@ let modules: [Module] = [
         path: "Cluster/Certificates", imports: ["Cryptography", "Units", "TextFiles", "Protocol", "Files"],
         testImports: ["Processes"]),
     Module(
-        path: "Network/Sockets", imports: ["Units", "TextFiles", "Certificates", "Files"],
+        path: "Network/Sockets", imports: ["Units", "TextFiles", "Certificates", "Files", "Threads"],
         products: [nioCore, nioPosix, nioSSL, nioTLS]),
     Module(
         path: "Cluster/Transport", imports: ["Units", "Protocol", "Raft", "Threads", "Certificates", "Sockets"],
@@ -127,7 +127,8 @@ let modules: [Module] = [
     Module(
         path: "Network/WebClient", imports: ["Units", "Sockets"], products: [nioCore, nioPosix, nioSSL, nioTLS]),
     Module(
-        path: "Network/APIClient", imports: ["Units", "WebClient", "Files"], products: [nioCore, nioPosix, nioSSL],
+        path: "Network/APIClient", imports: ["Units", "WebClient", "Files", "Threads"],
+        products: [nioCore, nioPosix, nioSSL],
         optimized: false),
     Module(
         path: "Network/GRPC", imports: ["Units", "Threads", "Sockets"],
@@ -146,7 +147,8 @@ let modules: [Module] = [
         products: [nioCore, nioPosix, nioSSL, logging],
         testImports: ["Processes"]),
     Module(
-        path: "Network/AWS", imports: ["Units", "TextFiles", "JSON", "Cryptography", "WebClient", "Files", "Sockets"],
+        path: "Network/AWS",
+        imports: ["Units", "TextFiles", "JSON", "Cryptography", "WebClient", "Files", "Sockets", "Threads"],
         products: [nioCore, nioPosix, nioSSL], optimized: false),
     Module(
         path: "Cluster/ServerDiscovery",
@@ -161,7 +163,7 @@ let modules: [Module] = [
         testImports: ["WebClient"], optimized: false),
     Module(
         path: "Kubernetes/KubeClient",
-        imports: ["APIClient", "Files", "JSON", "KubeMapping", "Sockets", "Units", "WebClient"],
+        imports: ["APIClient", "Files", "JSON", "KubeMapping", "Sockets", "Units", "WebClient", "Threads"],
         products: [nioCore, nioPosix, nioSSL, logging], testImports: ["Cryptography"], optimized: false),
     // interface
     Module(
@@ -228,7 +230,7 @@ let modules: [Module] = [
     Module(path: "Cluster/Leases", imports: ["Units", "Registry"]),
     Module(
         path: "Cluster/NodeParts",
-        imports: ["Units", "Protocol", "Raft", "Registry", "Threads", "Storage", "Transport", "ClusterAPI"],
+        imports: ["Units", "Protocol", "Raft", "Registry", "Threads", "Storage", "Transport", "ClusterAPI", "Sockets"],
         products: [nioCore, logging, deque], testProducts: [nioPosix]),
     Module(
         path: "Cluster/Replication",
@@ -240,7 +242,7 @@ let modules: [Module] = [
         path: "Cluster/AgentLink",
         imports: [
             "Units", "Protocol", "Raft", "Registry", "Diagnosis", "Storage", "Certificates", "Transport", "ClusterAPI",
-            "RaftRecovery", "Views", "NodeParts",
+            "RaftRecovery", "Views", "NodeParts", "Threads", "Sockets",
         ], products: [nioCore, logging], testProducts: [nioPosix]),
     Module(
         path: "Cluster/Federation",
@@ -253,7 +255,7 @@ let modules: [Module] = [
         path: "Cluster/Peering",
         imports: [
             "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "Files", "Cryptography", "Certificates",
-            "Transport", "ClusterAPI", "Audit", "NodeParts", "Federation", "MeshCA", "Dialing",
+            "Transport", "ClusterAPI", "Audit", "NodeParts", "Federation", "MeshCA", "Dialing", "Threads",
         ], products: [nioCore, nioSSL, logging], testProducts: [nioPosix]),
     Module(
         path: "Cluster/Server",
@@ -261,7 +263,7 @@ let modules: [Module] = [
             "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Diagnosis", "Files", "Threads",
             "Cryptography", "Storage", "Certificates", "Transport", "ClusterAPI", "Audit", "Admission", "Journal",
             "Authentication", "RaftRecovery", "KeyRotation", "Views", "Leases", "NodeParts", "MeshPolicy", "Fairness",
-            "Undo",
+            "Undo", "Sockets",
         ], products: [nioCore, nioPosix, logging, protobuf]),
     Module(
         path: "Program/LocalAgent",
@@ -283,7 +285,7 @@ let modules: [Module] = [
         imports: [
             "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
             "CatalogFilters", "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA",
-            "LocalAgent", "Files", "Transport", "MeshAddresses", "Threads",
+            "LocalAgent", "Files", "Transport", "MeshAddresses", "Threads", "Sockets",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testImports: ["HCL"]),
@@ -414,7 +416,7 @@ let modules: [Module] = [
             "Replication", "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy",
             "Cryptography",
             "Certificates", "WebClient", "ConsulGossip", "ClusterAPI", "Authentication", "RestorePreview",
-            "HTTPAPI", "ConsulRecords", "ConsulImport", "Sockets", "Diagnosis", "MeshCA", "Forwarding",
+            "HTTPAPI", "ConsulRecords", "ConsulImport", "Sockets", "Diagnosis", "MeshCA", "Forwarding", "Threads",
         ], products: [nioCore, nioPosix, nioSSL, logging], testImports: ["MessagePack"], testProducts: [protobuf]),
     Module(
         path: "FrontEnds/AllRoutes",
@@ -436,14 +438,14 @@ let modules: [Module] = [
     // A program of its own, beside the agent.
     Module(
         path: "Mesh/SidecarProxy",
-        imports: ["Units", "JSON", "APIModel", "MeshPolicy", "Threads", "APIClient", "APIAnswers"],
+        imports: ["Units", "JSON", "APIModel", "MeshPolicy", "Threads", "APIClient", "APIAnswers", "Sockets"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testImports: ["Certificates"]),
     Module(
         path: "Kubernetes/KubeController",
         imports: [
             "APIClient", "Certificates", "Cryptography", "JSON", "KubeClient", "KubeMapping", "KubeResources",
-            "MeshPolicy", "Units", "WebServer",
+            "MeshPolicy", "Units", "WebServer", "Threads",
         ], products: [nioCore, nioSSL, logging], testImports: ["AccessPolicy", "Filter"], optimized: false),
     // whole
     Module(
@@ -493,7 +495,7 @@ let modules: [Module] = [
         path: "Kubernetes/KubeSidecar",
         imports: [
             "APIClient", "Files", "GRPC", "JSON", "KubeClient", "KubeMapping", "MeshCommands", "Processes", "Protocol",
-            "Units", "WebClient", "WebServer",
+            "Units", "WebClient", "WebServer", "Threads",
         ], products: [nioCore, nioPosix, nioSSL, logging, protobuf], optimized: false),
     Module(
         path: "Kubernetes/KubeCommands",

@@ -27,7 +27,7 @@ struct Layout: Sendable {
     }
 
     func secret(_ place: Int, of agent: Int) -> String {
-        let digits: String = String(agent * 100 + place)
+        let digits: String = .init(agent * 100 + place)
         return "00000000-0000-4000-8000-1" + String(repeating: "0", count: 11 - digits.count) + digits
     }
 }
@@ -46,7 +46,7 @@ final class FleetAgent: Sendable {
 
     init(_ number: Int, _ layout: Layout, servers: [String], joinToken: String, logger: Logger) {
         let (name, address): (String, String) = ("fleet-\(number)", "10.1.\(number / 250).\(number % 250 + 1)")
-        var settings: AgentLinkSettings = AgentLinkSettings(
+        var settings: AgentLinkSettings = .init(
             dataDirectory: "", nodeName: name, advertiseAddress: address, join: servers
         ) { reason in
             print("\(name): \(reason)")
@@ -56,17 +56,17 @@ final class FleetAgent: Sendable {
         settings.beforeSearch = { await SearchQueue.shared.wait() }
         let link: AgentLink = AgentLink.startInMemory(
             settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
-        var own: LocalAgentSettings = LocalAgentSettings(
+        var own: LocalAgentSettings = .init(
             nodeName: name, nodeUUID: link.identity.nodeUUID, datacenter: settings.datacenter, address: address,
             seed: UInt64(number), wallClock: { SystemClock.wallTime() })
         // These timers send nothing here, but thousands of them would take a processor.
         (own.reapInterval, own.outputInterval) = (.seconds(30), .seconds(30))
-        var access: AccessSettings = AccessSettings()
+        var access: AccessSettings = .init()
         (access.isEnabled, access.defaultPolicy) = (true, .deny)
-        let callers: AgentCallers = AgentCallers(
+        let callers: AgentCallers = .init(
             forwarder: link, node: name, settings: access, slots: own.slots, clock: { SystemClock.wallTime() })
         link.observe { callers.handle($0) }
-        let parts: Parts = Parts(link: link)
+        let parts: Parts = .init(link: link)
         self.local = LocalAgent(
             settings: own, cluster: link, catalog: parts, store: parts, process: parts, logger: logger)
         (self.number, self.layout, self.link, self.callers) = (number, layout, link, callers)
@@ -101,8 +101,11 @@ final class FleetAgent: Sendable {
     /// The start fills all processors, so a request may miss its deadline. A real client would wait, and repeat it.
     private static func patiently(_ request: () async throws -> Void) async throws {
         for seconds in [1, 2, 4, 8, 16, 32] {
-            if (try? await request()) != nil { return }
-            Self.repeatedRequests.add(1, ordering: .relaxed)
+            do { return try await request() } catch {
+                if Self.repeatedRequests.add(1, ordering: .relaxed).oldValue < 10 {
+                    Fleet.say("repeated: \(error)", to: 2)
+                }
+            }
             try await Task.sleep(for: .seconds(seconds))
         }
         try await request()
@@ -123,7 +126,7 @@ final class FleetAgent: Sendable {
     /// the first answer, and goes on in the background.
     func followWithoutRows(_ service: String) async throws {
         @Sendable func next(after known: PeerViewAnswer?) async throws -> PeerViewAnswer? {
-            var request: PeerRequest = PeerRequest()
+            var request: PeerRequest = .init()
             let topic: ViewTopic = .service(named: service)
             (request.view.kind, request.view.key) = (topic.kind, .init(topic.key))
             if let known {
@@ -159,7 +162,7 @@ final class FleetAgent: Sendable {
     }
 
     func ask(_ method: String, _ path: String, _ body: String, token: String = "") async throws -> [UInt8] {
-        var request: PeerHTTPRequest = PeerHTTPRequest()
+        var request: PeerHTTPRequest = .init()
         (request.method, request.target, request.body) = (method, path, .init(body.utf8))
         request.headers = token.isEmpty ? [] : [PeerHeader("X-Consul-Token", token)]
         let answer: PeerHTTPResponse = try await self.link.forward(request, retry: .numbered, timeout: .seconds(60))

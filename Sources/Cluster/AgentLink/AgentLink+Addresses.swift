@@ -4,6 +4,7 @@ import NodeParts
 import Protocol
 import Raft
 import RaftRecovery
+import Sockets
 import Synchronization
 import Transport
 import Units

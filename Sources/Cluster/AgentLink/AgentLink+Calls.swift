@@ -201,13 +201,8 @@ extension AgentLink: NodeAPI, RequestForwarder {
                 }
             }
             switch outcome {
-            case .failure(.cancelled): throw .shuttingDown
-            case .failure(.overloaded) where !attempts.mayApply: throw .overloaded(leaderOnly: false)
             case .failure(let error):
-                if !error.surelyNotSent {
-                    if !mayRepeat { throw .outcomeUnknown("\(error)") }
-                    attempts.wasLost(at: SystemClock.now(), mayApply: request.http.sequence != 0)
-                }
+                try attempts.judge(error, of: request, mayRepeat: mayRepeat, at: SystemClock.now(), text: "\(error)")
                 if case .timedOut = error, attempts.timeoutMeansBusy, SystemClock.now() >= attempts.end,
                     !self.serverInUse.isEmpty
                 {

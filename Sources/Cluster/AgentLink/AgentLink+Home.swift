@@ -7,6 +7,7 @@ import NodeParts
 import Protocol
 import Registry
 import Synchronization
+import Threads
 import Transport
 import Units
 

@@ -9,6 +9,7 @@ import Protocol
 import Registry
 import Storage
 import Synchronization
+import Threads
 import Transport
 import Units
 import Views
@@ -63,8 +64,8 @@ public final class AgentLink: Sendable {
         var isStopping = false
         /// True if the agent is about to stop and has found no server. Calls fail at once then.
         var hasGivenUp: Bool = false
-        var renewalTimes: RenewalTimes = RenewalTimes()
-        var trust: WantedTrust = WantedTrust()
+        var renewalTimes: RenewalTimes = .init()
+        var trust: WantedTrust = .init()
         /// Why the last attempt to get the first certificate has failed.
         var joinFailure: TransportError?
         /// The wishes that the last renewal did not bring.
@@ -81,7 +82,7 @@ public final class AgentLink: Sendable {
         var peers: [String] = []
         var primary: String = ""
         /// The last answer to `nodeCatalog`. A server does not send the same rows again.
-        var catalog: PeerNodeCatalog = PeerNodeCatalog()
+        var catalog: PeerNodeCatalog = .init()
         /// The calls under way on a connection that was opened only for them, by address.
         var extraCalls: [String: Int] = [:]
 
@@ -124,10 +125,10 @@ public final class AgentLink: Sendable {
         self.identities = IdentityGuard(host: settings.advertiseAddress, advice: Self.findingAsCopy(settings).logLine)
         var candidates = ServerCandidates(given: settings.join.shuffled())
         candidates.learn(files.servers.shuffled())
-        let core: LinkCore = LinkCore(
+        let core: LinkCore = .init(
             candidates: candidates, position: saved?.position ?? HistoryPosition(), seed: .random(in: .min ... .max))
         // Nothing vouches for the stored cross certificates, so an agent that may have some fetches them once more.
-        let trust: WantedTrust = WantedTrust(doubtsFiles: files.credentials?.keyNumber ?? 0 > 1)
+        let trust: WantedTrust = .init(doubtsFiles: files.credentials?.keyNumber ?? 0 > 1)
         let home = HomeCluster(home, datacenter: settings.datacenter, at: SystemClock.wallTime())
         self.state = Mutex(State(core: core, home: home, trust: trust, written: files.servers))
     }
@@ -143,7 +144,7 @@ public final class AgentLink: Sendable {
         let thread = BlockingThread(name: "serai-files")
         do {
             let files = try await thread.run { try AgentFiles.open(settings, logger) }
-            let file: ViewsFile = ViewsFile(in: settings.dataDirectory, key: files.key)
+            let file: ViewsFile = .init(in: settings.dataDirectory, key: files.key)
             let saved: SavedViews? = try await thread.run { file.read(logger) }
             let home: HomeCluster.Stored = try await thread.run { Self.readHome(in: settings.dataDirectory, logger) }
             let link = AgentLink(
@@ -169,8 +170,8 @@ public final class AgentLink: Sendable {
         -> AgentLink
     {
         let key: NodeKey = NodeKey.generate()
-        let files: AgentFiles = AgentFiles(key: key, nodeID: key.nodeID, servers: [])
-        let link: AgentLink = AgentLink(settings, files, saved: nil, thread: nil, group: group, logger: logger)
+        let files: AgentFiles = .init(key: key, nodeID: key.nodeID, servers: [])
+        let link: AgentLink = .init(settings, files, saved: nil, thread: nil, group: group, logger: logger)
         link.begin()
         return link
     }
@@ -418,7 +419,7 @@ public final class AgentLink: Sendable {
                 (state.server == nil ? nil : state.connections, state.core.candidates.addresses, state.core.spreadTime)
             }
             // Each round costs each server a handshake. So all agents together begin about two rounds a second.
-            let shortest: Nanoseconds = Nanoseconds(300 * spreadTime.rawValue)
+            let shortest: Nanoseconds = .init(300 * spreadTime.rawValue)
             guard let connections, let server = self.coordinates.next(of: servers, atMostEvery: shortest) else {
                 continue
             }

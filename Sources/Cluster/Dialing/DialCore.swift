@@ -83,7 +83,7 @@ public struct DialCore<Answer: Sendable>: Sendable {
         self.reach.failed(address, failure, now: now)
         var endpoint: Endpoint = self.endpoints[address] ?? Endpoint()
         endpoint.failures += 1
-        endpoint.nextProbe = endpoint.lastProbe + self.settings.pause(afterFailures: endpoint.failures, jitter: jitter)
+        endpoint.nextProbe = endpoint.lastProbe + self.settings.backoff.pause(after: endpoint.failures) { jitter % $0 }
         self.endpoints[address] = endpoint
         let (isPeer, wasConversing): (Bool, Bool) = (self.settings.purpose == .peer, self.conversation != nil)
         self.endConversation()
@@ -143,7 +143,7 @@ public struct DialCore<Answer: Sendable>: Sendable {
         self.directives.append(.stop(job))
         guard job.kind == .probe, job.start <= now else { return }
         self.endpoints[address]?.lastProbe = job.start
-        self.endpoints[address]?.nextProbe = job.start + self.settings.backoff.lowerBound
+        self.endpoints[address]?.nextProbe = job.start + self.settings.backoff.first
     }
 
     private mutating func endConversation() {

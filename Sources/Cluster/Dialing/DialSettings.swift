@@ -22,19 +22,13 @@ public struct DialSettings: Sendable {
     public let purpose: Purpose
     /// The time for the response to a probe or an inquiry.
     public let timeout: Nanoseconds
-    /// The time between the starts of two probes of a failing address. It doubles, and jitter adds up to a quarter.
-    public let backoff: ClosedRange<Nanoseconds>
+    /// The time between the starts of two probes of a failing address.
+    public let backoff: Backoff
 
     /// A silent datacenter counts as lost after `interval + timeout + grace`, which must stay below 10 s.
     /// A probe also waits for the connection's own backoff, so this one is short.
     public static let datacenter: DialSettings = .init(
-        purpose: .datacenter, timeout: .seconds(6), backoff: .milliseconds(200) ... .milliseconds(400))
+        purpose: .datacenter, timeout: .seconds(6), backoff: Backoff(from: .milliseconds(200), to: .milliseconds(400)))
     public static let peer: DialSettings = .init(
-        purpose: .peer, timeout: .seconds(4), backoff: .milliseconds(500) ... .milliseconds(800))
-
-    func pause(afterFailures failures: Int, jitter: UInt64) -> Nanoseconds {
-        let doubled: UInt64 = self.backoff.lowerBound.rawValue << min(failures - 1, 8)
-        let wait: UInt64 = min(doubled, self.backoff.upperBound.rawValue)
-        return Nanoseconds(wait + jitter % (wait / 4))
-    }
+        purpose: .peer, timeout: .seconds(4), backoff: Backoff(from: .milliseconds(500), to: .milliseconds(800)))
 }

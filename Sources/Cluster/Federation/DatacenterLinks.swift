@@ -6,6 +6,7 @@ import Protocol
 import Registry
 import Replication
 import Synchronization
+import Threads
 import Transport
 import Units
 

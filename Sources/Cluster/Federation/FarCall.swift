@@ -54,15 +54,8 @@ final class FarCall: HTTPForwarder {
             response = try await self.contact.pool.connection(to: address, for: .clients)
                 .call(call, timeout: .nanoseconds(attempts.deadline.since(SystemClock.now()).rawValue))
         } catch {
-            switch error {
-            case .cancelled: throw .shuttingDown
-            case .overloaded where !attempts.mayApply: throw .overloaded(leaderOnly: false)
-            case .requestTooLarge: throw .refused(.tooLarge, "\(error)")
-            case _ where error.surelyNotSent: break
-            case _ where mayRepeat:
-                attempts.wasLost(at: SystemClock.now(), mayApply: !["GET", "HEAD"].contains(call.http.method))
-            default: throw .outcomeUnknown(error.text(at: address))
-            }
+            try attempts.judge(
+                error, of: call, mayRepeat: mayRepeat, at: SystemClock.now(), text: error.text(at: address))
             return nil
         }
         guard attempts.isFinal(response) else { return nil }

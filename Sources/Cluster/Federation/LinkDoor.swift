@@ -5,6 +5,7 @@ import FoundationEssentials
 import Logging
 import Protocol
 import Registry
+import Threads
 import Transport
 import Units
 

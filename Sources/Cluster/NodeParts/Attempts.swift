@@ -1,6 +1,7 @@
 import ClusterAPI
 import Protocol
 import Raft
+import Transport
 import Units
 
 /// Counts the attempts of a request and limits their time.
@@ -46,6 +47,22 @@ public struct Attempts: Sendable {
         self.holdUntil = max(self.holdUntil, min(self.deadline, now + Self.holdTime))
     }
 
+    /// Call this when a forwarded request has got no response. It returns if another attempt may follow.
+    /// - Parameter mayRepeat: false if a second attempt could apply the request twice.
+    public mutating func judge(
+        _ error: TransportError, of request: PeerRequest, mayRepeat: Bool, at now: Instant,
+        text: @autoclosure () -> String
+    ) throws(ClusterError) {
+        switch error {
+        case .cancelled: throw .shuttingDown
+        case .overloaded where !self.mayApply: throw .overloaded(leaderOnly: false)
+        case .requestTooLarge: throw .refused(.tooLarge, "\(error)")
+        case _ where error.surelyNotSent: return
+        case _ where mayRepeat: self.wasLost(at: now, mayApply: request.http.isWrite)
+        default: throw .outcomeUnknown(text())
+        }
+    }
+
     /// Returns false if the answer says only that the last attempt did nothing, while an earlier attempt of the same
     /// write may have been applied. Another attempt then gets the earlier one's result.
     public func isFinal(_ response: PeerResponse) -> Bool {
@@ -77,6 +94,15 @@ public struct Attempts: Sendable {
         } catch {
             throw .shuttingDown
         }
+    }
+}
+
+extension PeerHTTPRequest {
+    /// True if the sender must hear that the outcome is unknown. Nodes repeat their own calls anyway, so those count only if they
+    /// have a number.
+    fileprivate var isWrite: Bool {
+        self.sequence != 0
+            || ["PUT", "POST", "DELETE"].contains(self.method) && !self.target.hasPrefix("/v1/internal/")
     }
 }
 

@@ -6,6 +6,7 @@ import FoundationEssentials
 import Logging
 import Protocol
 import Registry
+import Threads
 import Transport
 import Units
 
@@ -128,7 +129,7 @@ public struct PeerDoor: LinkHandler {
                 guard let record, record.link?.admits(peer) == true else {
                     return PeerResponse(linkMessage: NoContent())
                 }
-                let deleted: String = String(decoding: request.body.prefix(64), as: UTF8.self)
+                let deleted: String = .init(decoding: request.body.prefix(64), as: UTF8.self)
                 try await self.change(record.name, "end") { stored, _ in
                     // A late notice must not end a newer peering of the same clusters.
                     guard deleted.isEmpty || stored?.peerID == deleted else { return }

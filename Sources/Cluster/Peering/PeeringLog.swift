@@ -1,4 +1,5 @@
 import Logging
+import Threads
 import Transport
 
 /// Warns of each concern of a peering once in ten minutes.

@@ -28,21 +28,22 @@ extension Peerings {
 
     /// Runs until cancelled. Without an owed deletion it only waits.
     func repeatDeletions() async {
-        var delay: Nanoseconds = .seconds(1)
+        let backoff: Backoff = .init(from: .seconds(1), to: .seconds(60))
+        var attempt: Int = 1
         while !Task.isCancelled, self.isEnabled {
-            await Channel.pause(delay)
+            await Channel.pause(backoff.shortest(after: attempt))
             let seen: (isOwed: Bool, index: LogIndex)? = self.ports.currentView?.reading {
                 (!$0.owedDeletions.isEmpty, $0.appliedIndex)
             }
             if let seen, !seen.isOwed {
                 let watch: [WatchKey] = ViewTopic.documents(Registry.peeringKind, PeeringDeletion.kind).watch
                 try? await self.ports.waitForChange(of: watch, after: seen.index, timeout: .seconds(600))
-                delay = .seconds(1)
+                attempt = 1
             } else if self.ports.isLeader, let view = try? await self.ports.view(.default, timeout: .seconds(10)) {
                 for deletion in view.registry.owedDeletions where (try? await self.tell(deletion)) != nil {
                     self.logger.notice("a deleted peer was told", metadata: ["peer": "\(deletion.name)"])
                 }
-                delay = min(Nanoseconds(2 * delay.rawValue), .seconds(60))
+                attempt += 1
             }
         }
     }

@@ -9,6 +9,7 @@ import MeshPolicy
 import Protocol
 import Registry
 import Synchronization
+import Threads
 import Transport
 import Units
 

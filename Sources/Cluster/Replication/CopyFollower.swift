@@ -78,7 +78,8 @@ public final class CopyFollower: Sendable {
                 self.note(error)
             }
             // A transfer that keeps failing is costly for both sides.
-            try? await self.surroundings.pause(.milliseconds(250 << min(transfers, 6)))
+            let backoff: Backoff = .init(from: .milliseconds(250), to: .seconds(16))
+            try? await self.surroundings.pause(backoff.shortest(after: Int(clamping: transfers + 1)))
             if !leads() { transfers = 0 }
         }
     }

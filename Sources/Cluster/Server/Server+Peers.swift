@@ -5,6 +5,7 @@ import NodeParts
 import Protocol
 import Raft
 import Replica
+import Sockets
 import Synchronization
 import Transport
 import Units

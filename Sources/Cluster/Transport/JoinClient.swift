@@ -115,7 +115,7 @@ public enum JoinClient {
                         handler, JoinHandler(payload, verified: peer, answer: answer, address: address, advice: advice))
                 }
             }
-        let connected = bootstrap.connect(to: parsed, on: eventLoop)
+        let connected = bootstrap.connect(toPeer: parsed)
         connected.whenFailure {
             answer.fail(TransportError.unreachable(address: address, reason: SocketFailure.text($0)))
         }

@@ -7,6 +7,7 @@ import NIOSSL
 import Protocol
 import Raft
 import Sockets
+import Threads
 import Units
 
 /// Connecting, greeting, disconnecting and reconnecting. Everything here except `close` runs on the connection's event loop.
@@ -55,7 +56,7 @@ extension PeerConnection {
             .channelOption(.socketOption(.so_keepalive), value: 1)
             .channelOption(.writeBufferWaterMark, value: .peer)
             .channelInitializer { self.prepare($0, attempt) }
-        bootstrap.connect(to: self.peerAddress, on: self.eventLoop).hop(to: self.eventLoop).whenComplete { result in
+        bootstrap.connect(toPeer: self.peerAddress).hop(to: self.eventLoop).whenComplete { result in
             switch result {
             case .success(let channel): self.connected(attempt, channel)
             case .failure(let error):
@@ -176,14 +177,10 @@ extension PeerConnection {
         if !awaitsDemand { self.connect() }
     }
 
-    /// The wait doubles from the smallest to the largest value. The actual delay is a random value between half of it
-    /// and all of it, so that peers which lost the same server do not reconnect at the same time.
+    /// The settings name the pauses with all of their jitter.
     private static func backoff(_ failures: Int, _ settings: TransportSettings) -> TimeAmount {
-        let least = settings.backoffMin.rawValue
-        let doublings = UInt64(min(max(failures - 1, 0), 20))
-        let (grown, overflow) = least.multipliedReportingOverflow(by: 1 << doublings)
-        let full = overflow ? settings.backoffMax.rawValue : min(grown, settings.backoffMax.rawValue)
-        return Nanoseconds(UInt64.random(in: full / 2...full)).timeAmount
+        let (first, limit): (UInt64, UInt64) = (settings.backoffMin.rawValue / 2, settings.backoffMax.rawValue / 2)
+        return Backoff(from: Nanoseconds(first), to: Nanoseconds(limit), jitter: 1).pause(after: failures).timeAmount
     }
 
     // MARK: Replacing a channel

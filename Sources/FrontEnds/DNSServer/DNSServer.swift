@@ -16,7 +16,7 @@ import Units
 public final class DNSServer: Sendable {
     /// A reload replaces them.
     let known: Mutex<KnownRules>
-    let settingsWarnings = Rarely()
+    let settingsWarnings: LogThrottle = .init(every: .minutes(1))
     let listener: DNSListenerSettings
     let cluster: any NodeAPI
     let callers: any CallerDirectory

@@ -42,16 +42,17 @@ public final class HTTPAPI: Sendable {
     public let requestTimes: RequestTimes
     let answerCache: AnswerCache
     let receivedBodies: ReceivedBodies
-    let heldAnswers: HeldAnswers = HeldAnswers()
+    let heldAnswers: HeldAnswers = .init()
     let sharedReads: SharedReads
     let clients: ClientConnections
     let exposedTokens = Mutex(ExposedTokens())
     public let accounts: Accounts
     public let rateLimiter: RateLimiter
-    let limitWarnings = Rarely()
-    let levelWarnings = Rarely()
-    let mergeWarnings = Rarely()
-    let fieldWarnings = FieldWarnings()
+    let limitWarnings: LogThrottle = .init(every: .minutes(1))
+    let levelWarnings: LogThrottle = .init(every: .minutes(1))
+    let mergeWarnings: LogThrottle = .init(every: .minutes(1))
+    /// Programs repeat their registrations.
+    let fieldWarnings: LogThrottle = .init(every: .hours(24), sourcesMax: 256)
     let refusedTokens = RefusedTokens()
     /// The requests that wait here for a change.
     let waits: Quota

@@ -4,6 +4,7 @@ import KubeClient
 import Logging
 import NIOCore
 import Synchronization
+import Threads
 import Units
 
 /// Keeps a pod registered at its node's agent. The agent writes to the catalog with the token of the last registration.
@@ -57,8 +58,8 @@ public final class PodRegistration: Sendable {
                     if losses == 0 { self.logger.warning("the agent has lost the pod, so it is registered again") }
                     registered = nil
                     // The agent removes a pod that was deleted by force, each time, until its containers have ended.
-                    try await Task.sleep(for: .seconds(1 << min(losses, 5)))
                     losses += 1
+                    try await Backoff(from: .seconds(1), to: .seconds(32)).sleep(after: losses)
                     continue
                 }
                 if token != announced { reconnect(token) }

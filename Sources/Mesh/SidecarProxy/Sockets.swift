@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import Sockets
 import Threads
 
 // The socket options of a proxy. They allow half-closed connections and limit the amount of data that waits to be written.
@@ -36,7 +37,7 @@ extension ClientBootstrap {
 
     func connect(to address: ProxyDefinition.Address) -> EventLoopFuture<any Channel> {
         switch address {
-        case .port(let host, let port): self.connect(host: host, port: port)
+        case .port(let host, let port): self.connect(toHost: host, port: port)
         case .socket(let path): self.connect(unixDomainSocketPath: path)
         }
     }

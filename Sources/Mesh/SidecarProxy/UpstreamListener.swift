@@ -3,6 +3,7 @@ import MeshPolicy
 import NIOCore
 import NIOPosix
 import NIOSSL
+import Threads
 import Units
 
 /// Accepts connections from this machine for another service, and forwards them with mutual TLS to the proxy of a
@@ -31,7 +32,7 @@ struct UpstreamListener: Sendable {
         _ channel: any Channel, to candidates: ArraySlice<UpstreamPath.Candidate>, after failure: String? = nil
     ) {
         guard let candidate = candidates.first, let credentials = self.state.credentials else {
-            if self.path.mayComplain() {
+            if self.path.warnings.isDue() {
                 self.state.logger.warning(
                     "could not connect to any healthy instance",
                     metadata: ["service": "\(self.upstream.service)", "reason": "\(failure ?? "there is none")"])

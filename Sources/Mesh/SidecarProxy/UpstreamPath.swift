@@ -1,4 +1,6 @@
+import NIOCore
 import Synchronization
+import Threads
 
 /// Where the connections to one upstream go.
 final class UpstreamPath: Sendable {
@@ -15,10 +17,11 @@ final class UpstreamPath: Sendable {
     private struct State {
         /// The later ones are for failover.
         var legs: [Leg] = []
-        var lastComplaint: ContinuousClock.Instant?
     }
 
     private let state = Mutex(State())
+    /// For the warning that no instance accepts connections.
+    let warnings: LogThrottle = .init(every: .seconds(10))
 
     func update(_ legs: [Leg]) { self.state.withLock { $0.legs = legs } }
 
@@ -29,15 +32,6 @@ final class UpstreamPath: Sendable {
     func candidates() -> [Candidate] {
         self.state.withLock { $0.legs }.flatMap { leg in
             leg.instances.candidates().map { Candidate(target: leg.target, address: $0) }
-        }
-    }
-
-    /// Returns true at most once in ten seconds. It limits the warnings that no instance accepts connections.
-    func mayComplain(at now: ContinuousClock.Instant = .now) -> Bool {
-        self.state.withLock { state in
-            if let last = state.lastComplaint, now - last < .seconds(10) { return false }
-            state.lastComplaint = now
-            return true
         }
     }
 }

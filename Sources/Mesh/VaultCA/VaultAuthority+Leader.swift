@@ -44,17 +44,17 @@ extension VaultAuthority {
             guard isInVault || self.own != nil || VaultTrouble(in: registry) != nil else { continue }
             guard document != watch.document || watch.due <= surroundings.now() else { continue }
             watch.document = document
-            var seconds: Int64
+            var wait: Nanoseconds
             do throws(ClusterError) {
-                seconds = try await self.tend(&watch)
+                wait = .seconds(UInt64(max(0, try await self.tend(&watch))))
                 watch.failures = 0
                 await self.note(nil, &watch)
             } catch {
-                seconds = 1 << min(watch.failures, 8)
                 watch.failures += 1
                 // An answer of no use stays so, and Vault stores each certificate that it has signed for it.
                 let awaitsUpgrade = error.answer.text == DocumentStore.olderServers
-                if error.answer.kind != .invalid, !awaitsUpgrade { seconds = min(seconds, 10) }
+                let limit: Nanoseconds = .seconds(error.answer.kind == .invalid || awaitsUpgrade ? 256 : 10)
+                wait = Backoff(from: .seconds(1), to: limit).shortest(after: watch.failures)
                 if awaitsUpgrade {
                     await self.note(nil, &watch)
                     if !watch.awaitsUpgrade {
@@ -66,7 +66,7 @@ extension VaultAuthority {
                 }
                 watch.awaitsUpgrade = awaitsUpgrade
             }
-            watch.due = surroundings.now() + .seconds(UInt64(max(0, seconds)))
+            watch.due = surroundings.now() + wait
         }
     }
 

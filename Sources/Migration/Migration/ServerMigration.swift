@@ -3,9 +3,11 @@ import ClusterAPI
 import FoundationEssentials
 import HTTPAPI
 import Logging
+import NIOCore
 import Protocol
 import Registry
 import Synchronization
+import Threads
 import Units
 
 /// A server's part in a migration from Consul. Without one, it only waits for the record to appear.
@@ -24,8 +26,6 @@ public final class ServerMigration: Sendable {
         /// The reads that wait at Consul.
         var waits: [UInt64: (route: RelayedRoute, cancel: @Sendable () -> Void)] = [:]
         var lastWait: UInt64 = 0
-        /// The time of the last warning, by the task that has failed.
-        var warnedAt: [String: Instant] = [:]
     }
 
     let cluster: any ServerAPI
@@ -37,6 +37,7 @@ public final class ServerMigration: Sendable {
     let requests: Atomic<Int> = Atomic(0)
     let lookups: Atomic<Int> = .init(0)
     let links: @Sendable () -> (any DatacenterAPI)?
+    private let warnings: LogThrottle = .init(every: .minutes(1))
     private let sealer: Sealer
     private let leads: @Sendable () -> Bool
 
@@ -92,12 +93,7 @@ public final class ServerMigration: Sendable {
 
     /// Logs at most one line a minute for each task.
     func warn(cannot task: StaticString, _ reason: String) {
-        let now: Instant = SystemClock.now()
-        let isDue: Bool = self.state.withLock { state in
-            if let last = state.warnedAt[task.description], now < last + .seconds(60) { return false }
-            state.warnedAt[task.description] = now
-            return true
-        }
+        let isDue: Bool = self.warnings.isNew("", of: task.description)
         if isDue { self.logger.warning("the migration can't \(task)", metadata: ["reason": "\(reason)"]) }
     }
 
@@ -127,7 +123,7 @@ public final class ServerMigration: Sendable {
             if running?.mirror.client !== client {
                 running?.task.cancel()
                 running = client.map { client in
-                    let mirror: Mirror = Mirror(
+                    let mirror: Mirror = .init(
                         cluster: self.cluster, sealer: self.sealer, client: client, links: self.links,
                         logger: self.logger
                     ) {
@@ -244,7 +240,7 @@ enum MigrationPath {
     static let status: StaticString = "/v1/internal/migration/status"
 
     static func request(_ method: String, _ path: StaticString, _ query: String = "") -> PeerHTTPRequest {
-        var request: PeerHTTPRequest = PeerHTTPRequest()
+        var request: PeerHTTPRequest = .init()
         (request.method, request.target) = (method, path.description + query)
         return request
     }

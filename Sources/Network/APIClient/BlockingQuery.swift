@@ -1,4 +1,6 @@
 import NIOCore
+import Threads
+import Units
 
 /// Follows one resource with blocking queries. Continues after the agent was unavailable.
 public struct BlockingQuery: Sendable {
@@ -7,6 +9,8 @@ public struct BlockingQuery: Sendable {
     private let query: [(String, String?)]
     private let wait: Int64
     private let isHashed: Bool
+
+    private static let backoff: Backoff = .init(from: .milliseconds(50), to: .milliseconds(2500), jitter: 1)
 
     /// - Parameters:
     ///   - wait: in seconds.
@@ -50,7 +54,7 @@ public struct BlockingQuery: Sendable {
                 // After a link has returned, the index may be the old one.
                 if (error as? APIClientError)?.refusal?.cause == .noPath { index = 0 }
                 await failed(error, failures)
-                try? await Task.sleep(for: Self.pause(after: failures))
+                try? await Self.backoff.sleep(after: failures)
             }
         }
     }
@@ -58,10 +62,4 @@ public struct BlockingQuery: Sendable {
     /// The index for the next query. A lower one means that the state was restored from a snapshot. Then the query starts
     /// again from 0 (see Consul's documentation of blocking queries).
     public static func index(after asked: UInt64, answered: UInt64) -> UInt64 { answered < asked ? 0 : answered }
-
-    /// The delay starts at 0.1 s and doubles up to 5 s. The actual delay is a random value between half of it and all of it.
-    private static func pause(after failures: Int) -> Duration {
-        let longest = min(5000, 50 << min(failures, 10))
-        return .milliseconds(Int.random(in: longest / 2...longest))
-    }
 }

@@ -1,3 +1,4 @@
+import Threads
 import Units
 import WebClient
 
@@ -17,6 +18,7 @@ struct PassingFailure: Error {
     ]
     /// The most seconds of all pauses together.
     private static let longestWait: UInt64 = 120
+    private static let backoff: Backoff = .init(from: .milliseconds(100), to: .seconds(30), jitter: 1)
 
     /// - Parameter code: the `Code` in the body of the answer.
     static func marking(_ failure: AWSError, status: Int, code: String?, retryAfter: String? = nil) -> any Error {
@@ -49,8 +51,7 @@ struct PassingFailure: Error {
         var left: UInt64 = Nanoseconds.seconds(self.longestWait).rawValue
         while true {
             do { return try await body() } catch let passing as PassingFailure {
-                let shortest: UInt64 = Nanoseconds.milliseconds(50).rawValue << attempt
-                let own: UInt64 = .random(in: shortest...2 * shortest)
+                let own: UInt64 = self.backoff.pause(after: attempt).rawValue
                 let pause: UInt64 = max(own, Nanoseconds.seconds(passing.retryAfter).rawValue)
                 guard attempt < passing.attempts, pause <= left else { throw passing.failure }
                 left -= pause

@@ -24,7 +24,7 @@ final class ServerConnection: ChannelInboundHandler {
     private var lastRead = NIODeadline.now()
     private var timer: Scheduled<Void>?
 
-    private static let handshakeWarnings: Rarely = Rarely()
+    private static let handshakeWarnings: LogThrottle = .init(every: .minutes(1))
     private static let life = HTTP2PingData(withInteger: 0x5365_7261_694C_6966)
     private static let farewell = HTTP2PingData(withInteger: 0x5365_7261_6942_7965)
 

@@ -1,24 +1,16 @@
 import Glibc
 import NIOCore
 
-/// The system's resolver has found no address for a name.
-public struct UnresolvedHost: Error, CustomStringConvertible {
-    public let host: String
-    public let reason: String
-
-    public var description: String { "lookup \(self.host): \(self.reason)" }
-}
-
 extension SocketAddress {
     /// All addresses of a host, in the system's order and with the port 0. It blocks the thread.
-    public static func all(of host: String) throws(UnresolvedHost) -> [SocketAddress] {
+    static func all(of host: String) throws(NameLookupError) -> [SocketAddress] {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var first: UnsafeMutablePointer<addrinfo>?
         let code: Int32 = getaddrinfo(host, nil, &hints, &first)
         guard code == 0 else {
             let reason: String = code == EAI_NONAME ? "no such host" : String(cString: gai_strerror(code)).lowercased()
-            throw UnresolvedHost(host: host, reason: reason)
+            throw NameLookupError(host: host, reason: reason)
         }
         defer { freeaddrinfo(first) }
         var found: [SocketAddress] = []

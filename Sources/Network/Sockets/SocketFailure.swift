@@ -59,7 +59,7 @@ public enum SocketFailure {
 }
 
 public struct NameLookupError: Error, Equatable, CustomStringConvertible {
-    let host: String
+    public let host: String
     public let reason: String
 
     public init(host: String, reason: String) { (self.host, self.reason) = (host, reason) }

@@ -126,7 +126,7 @@ final class Clients: Sendable {
 
     let limits: WebServer.Limits
     private let logger: Logger
-    private let warnings = Rarely()
+    private let warnings: LogThrottle = .init(every: .minutes(1))
     /// The oldest is first.
     private let open = Mutex<[Client]>([])
 

@@ -70,7 +70,7 @@ public struct BackupTimes: Sendable {
         if let record = self.record, let attempt = record.attempt {
             if attempt.hasFailed {
                 if isChanged { return .zero }
-                let pause = Nanoseconds.seconds(min(300, 5 << UInt64(min(record.failures, 6))))
+                let pause: Nanoseconds = Backoff(from: .seconds(10), to: .seconds(300)).shortest(after: record.failures)
                 due = min(pause, schedule.interval) + (attempt.server == server ? .seconds(4) : other)
             } else {
                 due = Self.lease(schedule) + (attempt.server == server ? .zero : other)

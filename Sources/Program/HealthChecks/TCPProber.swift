@@ -123,6 +123,7 @@ enum ConnectFailure {
             if let single = error.connectionErrors.first { return reason(single.error) }
             if error.dnsAError != nil || error.dnsAAAAError != nil { return "lookup \(error.host): no such host" }
             return "no address to connect to"
+        case let error as NameLookupError: return "lookup \(error.host): \(error.reason)"
         case let error as IOError: return "connect: \(text(of: error))"
         case let error as ChannelError:
             if case .connectTimeout = error { return "i/o timeout" }

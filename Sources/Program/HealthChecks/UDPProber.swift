@@ -33,7 +33,9 @@ struct UDPProber: Prober {
 
     func probe() async -> ProbeResult {
         do {
-            try await withProbeDeadline(self.plan.timeout, on: self.group) { try await self.ask() }
+            // Silence counts as success, but not that of a name server.
+            let addresses: [SocketAddress] = try await self.addresses()
+            try await withProbeDeadline(self.plan.timeout, on: self.group) { try await self.ask(addresses) }
         } catch is ProbeTimedOut {
             // There was no rejection.
         } catch {
@@ -48,12 +50,18 @@ struct UDPProber: Prober {
         return ProbeResult(status: .passing, output: "UDP connect \(self.target.address.text): Success")
     }
 
-    /// A service may listen on only one address of its host name, such as one of `localhost`.
-    private func ask() async throws {
-        let target: HostPort = self.target.address
-        let all: [SocketAddress] = try await NIOThreadPool.singleton.runIfActive {
-            try SocketAddress.all(of: target.host)
+    private func addresses() async throws -> [SocketAddress] {
+        let host: String = self.target.address.host
+        if IPAddress(host) != nil, let address = try? SocketAddress(ipAddress: host, port: 0) { return [address] }
+        guard let answer = await NameLookups.targets.answer(host, within: self.plan.timeout) else {
+            throw NameLookupError(host: host, reason: "i/o timeout")
         }
+        return try answer.get()
+    }
+
+    /// A service may listen on only one address of its host name, such as one of `localhost`.
+    private func ask(_ all: [SocketAddress]) async throws {
+        let target: HostPort = self.target.address
         var failure: (any Error)?
         for var socket in all {
             socket.port = target.port

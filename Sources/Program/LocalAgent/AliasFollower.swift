@@ -3,6 +3,7 @@ import HealthChecks
 import Protocol
 import Registry
 import Synchronization
+import Threads
 import Units
 
 /// Follows the health of another node, or of a service on it, in the catalog.
@@ -18,7 +19,7 @@ final class AliasFollower: RunningCheck {
 
     /// How many failures in a row are not reported. The first may just be a change of leader.
     private static let silentFailures = 1
-    private static let longestPause = Nanoseconds.seconds(60)
+    private static let backoff: Backoff = .init(from: .seconds(1), to: .seconds(48))
 
     /// - Parameters:
     ///   - own: the alias check itself. It must be ignored, or it would repeat itself.
@@ -69,8 +70,7 @@ final class AliasFollower: RunningCheck {
                 if failures > self.silentFailures {
                     await sink(.critical, "Failure checking aliased node or service: \(error)")
                 }
-                // The pause is 1, 2, 4 … seconds.
-                wait = max(pause, min(.seconds(1 << UInt64(min(failures - 1, 6))), self.longestPause))
+                wait = max(pause, self.backoff.pause(after: failures))
             }
             do { try await Task.sleep(nanoseconds: wait.rawValue) } catch { return }
         }

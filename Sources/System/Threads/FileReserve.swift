@@ -43,7 +43,7 @@ private final class Doorkeeper: ChannelInboundHandler, ChannelOutboundHandler {
 
     private let reserve: FileReserve
     private let warn: @Sendable (String) -> Void
-    private let warnings: Rarely = Rarely()
+    private let warnings: LogThrottle = .init(every: .minutes(1))
     /// The number of refused connections that are still closing. Another event loop closes them, and may be busy.
     private var closing: Int = 0
     private var readIsHeld: Bool = false

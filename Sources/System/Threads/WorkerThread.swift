@@ -6,12 +6,18 @@ public final class WorkerThread: Sendable {
     private let finished = Inbox<Bool>(limit: 1)
 
     public init(name: String, _ body: @escaping @Sendable () -> Void) {
-        let finished = self.finished
-        let start = ThreadStart {
+        let result: Int32 = Self.detach { [finished = self.finished] in
             Self.setName(name)
             body()
             finished.close()
         }
+        invariant(result == 0, "pthread_create failed with \(result)")
+    }
+
+    /// Starts a thread that nobody waits for. It has the name of the calling thread.
+    /// - Returns: 0, or the system's error number.
+    public static func detach(_ body: @escaping @Sendable () -> Void) -> Int32 {
+        let start: Unmanaged<ThreadStart> = .passRetained(ThreadStart(body))
         var attributes = pthread_attr_t()
         pthread_attr_init(&attributes)
         pthread_attr_setdetachstate(&attributes, Int32(PTHREAD_CREATE_DETACHED))
@@ -22,9 +28,10 @@ public final class WorkerThread: Sendable {
                 guard let argument else { return nil }
                 Unmanaged<ThreadStart>.fromOpaque(argument).takeRetainedValue().body()
                 return nil
-            }, Unmanaged.passRetained(start).toOpaque())
+            }, start.toOpaque())
         pthread_attr_destroy(&attributes)
-        invariant(result == 0, "pthread_create failed with \(result)")
+        if result != 0 { start.release() }
+        return result
     }
 
     /// Sets the name of the calling thread, up to 15 bytes. Swift can't see glibc's own function for this.

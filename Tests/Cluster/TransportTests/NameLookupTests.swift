@@ -40,6 +40,26 @@ import Units
         }
     }
 
+    @Test func namesBeyondTheThreadsWaitForTheirTurn() async throws {
+        let gate = ConditionLock(value: 0)
+        let running = Atomic(0)
+        let found = try Self.socket("10.0.0.9")
+        let lookups = NameLookups { host in
+            if host == "quick" { return .success([found]) }
+            running.add(1, ordering: .relaxed)
+            gate.lock(whenValue: 1)
+            gate.unlock()
+            return .success([found])
+        }
+        for number in 1..<NameLookups.threadsMax { _ = await lookups.answer("silent-\(number)", within: .zero) }
+        #expect(try await lookups.places(of: "quick:1", within: .seconds(30)) == ["10.0.0.9:1"])
+        for number in 0..<20 { _ = await lookups.answer("late-\(number)", within: .zero) }
+        #expect(running.load(ordering: .relaxed) <= NameLookups.threadsMax)
+        gate.lock()
+        gate.unlock(withValue: 1)
+        #expect(try await lookups.places(of: "late-19:1", within: .seconds(30)) == ["10.0.0.9:1"])
+    }
+
     @Test func aSilentNameServerHoldsUpNobodyAndIsAskedOnce() async throws {
         let gate = ConditionLock(value: 0)
         let asked = Atomic(0)

@@ -5,13 +5,14 @@ import Logging
 import Protocol
 import Raft
 import Registry
+import Threads
 import Transport
 import Units
 
 /// The leader removes servers that are shut out, revokes former ones, and removes old records of joins.
 struct AdmissionKeeper<Ports: MemberPorts>: RepeatedJob {
     let server: Ports
-    let warnings: LogThrottle = LogThrottle()
+    let warnings: LogThrottle = .init()
     /// The indexes of the shut-outs and of the joins when they were last dealt with.
     var obeyed: UInt64?
     var counted: UInt64?

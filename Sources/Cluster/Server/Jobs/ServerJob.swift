@@ -3,6 +3,7 @@ import KeyRotation
 import Logging
 import Replica
 import Synchronization
+import Threads
 import Transport
 import Units
 

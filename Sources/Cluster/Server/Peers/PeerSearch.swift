@@ -84,14 +84,12 @@ public struct PeerSearch<Ports: PeerSearchPorts>: Sendable {
 
     /// How often this server checks whether it reaches the others, as long as it misses one or a leader. Else once a second.
     private static var glance: Nanoseconds { .milliseconds(250) }
-    /// The pause between searches while no leader is known.
-    private static var shortPause: Nanoseconds { .seconds(1) }
-    /// While a leader is known and only some peer can't be reached, the pause doubles up to this.
-    private static var longestPause: Nanoseconds { .seconds(30) }
+    /// The pause between two searches grows only while a leader is known.
+    private static var backoff: Backoff { Backoff(from: .seconds(1), to: .seconds(30)) }
 
     /// Searches while no leader is known, and occasionally while a peer can't be reached. Runs until cancelled.
     public func run() async {
-        var pause = Self.shortPause
+        var attempt: Int = 1
         var nextSearch = Instant.start
         var hasAll = false
         while !Task.isCancelled {
@@ -111,14 +109,14 @@ public struct PeerSearch<Ports: PeerSearchPorts>: Sendable {
             }
             if standing.knowsLeader, missing.isEmpty {
                 hasAll = true
-                pause = Self.shortPause
+                attempt = 1
                 continue
             }
             let now = surroundings.now()
             if now < nextSearch { continue }
             await self.search()
-            pause = standing.knowsLeader ? min(pause + pause, Self.longestPause) : Self.shortPause
-            nextSearch = surroundings.now() + pause
+            attempt = standing.knowsLeader ? attempt + 1 : 1
+            nextSearch = surroundings.now() + Self.backoff.shortest(after: attempt)
         }
     }
 

@@ -3,6 +3,7 @@ import Audit
 import Certificates
 import Logging
 import Protocol
+import Threads
 import Transport
 import Units
 
@@ -10,7 +11,7 @@ import Units
 struct TokenJoins: Sendable {
     let server: Server
     let audit: AuditTrail?
-    let refusedJoins: LogThrottle = LogThrottle()
+    let refusedJoins: LogThrottle = .init()
 
     /// Answers a client agent that shows a join token. It signs first, so that a faulty request does not spend the token.
     func admit(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {
@@ -20,7 +21,7 @@ struct TokenJoins: Sendable {
             let agent = try? NodeIdentity(
                 clusterID: self.server.clusterID, role: .agent, name: request.name, nodeID: NodeID(request.nodeID))
         else { return .failure(.denied, "malformed join token") }
-        let terms: JoinTerms = JoinTerms(token)
+        let terms: JoinTerms = .init(token)
         let isCertified: Bool = self.server.authority.hasIssued(
             Array(request.formerCertificateDer), for: agent.nodeID, key: key)
         return await self.refusal(of: agent.name, with: terms, from: address) { () throws(JoinRefusal) in

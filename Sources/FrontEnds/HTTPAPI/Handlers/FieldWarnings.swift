@@ -1,20 +1,5 @@
 import Logging
-import Synchronization
-
-/// Allows each warning once, because programs repeat their registrations.
-final class FieldWarnings: Sendable {
-    private static let countMax: Int = 256
-    private let logged: Mutex<Set<String>> = Mutex([])
-
-    func isNew(_ text: String) -> Bool {
-        self.logged.withLock { logged in
-            if logged.contains(text) { return false }
-            // Old warnings must not silence new ones.
-            if logged.count == Self.countMax { logged.removeAll() }
-            return logged.insert(text).inserted
-        }
-    }
-}
+import Threads
 
 extension APIResponse {
     fileprivate static let warningsMax: Int = 8
@@ -37,7 +22,7 @@ extension HTTPAPI {
     public func reporting(
         _ warnings: [String], about subject: String, kind: String = "registration", in response: APIResponse
     ) -> APIResponse {
-        for text in warnings.prefix(APIResponse.warningsMax) where self.fieldWarnings.isNew(text) {
+        for text in warnings.prefix(APIResponse.warningsMax) where self.fieldWarnings.isNew("", of: text) {
             self.logger.warning(
                 "a \(kind) has a doubtful field", metadata: ["id": "\(subject.prefix(128))", "reason": "\(text)"])
         }

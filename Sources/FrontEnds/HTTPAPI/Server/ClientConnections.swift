@@ -31,8 +31,8 @@ final class ClientConnections: Sendable {
     private let limit: Int
     private let limitOfAddress: Int
     private let counts: Mutex<Counts> = Mutex(Counts())
-    private let warnings: Rarely = Rarely()
-    private let evictionWarnings = Rarely()
+    private let warnings: LogThrottle = .init(every: .minutes(1))
+    private let evictionWarnings: LogThrottle = .init(every: .minutes(1))
     private let logger: Logger
     let idle: IdleConnections
 

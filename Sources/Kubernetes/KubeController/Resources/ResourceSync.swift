@@ -7,6 +7,7 @@ import KubeResources
 import Logging
 import MeshPolicy
 import NIOCore
+import Threads
 import Units
 
 /// Keeps config entries as the custom resources say. `ResourcePlanner` decides what is written.
@@ -28,7 +29,7 @@ public actor ResourceSync {
     private struct Attempt {
         let change: EntryChange
         let refusal: String?
-        let pause: Duration
+        let failures: Int
         let due: ContinuousClock.Instant
     }
 
@@ -37,6 +38,7 @@ public actor ResourceSync {
     /// For each kind and pass, so that a long list of one kind does not hold up the intentions.
     private static let mostChanges: Int = 32
     private static let longestPause: Duration = .seconds(5)
+    private static let backoff: Backoff = .init(from: .milliseconds(200), to: .seconds(4))
 
     private let planner: ResourcePlanner
     private let lease: SyncLease
@@ -216,10 +218,10 @@ public actor ResourceSync {
                     "a config entry can't be changed, and is tried again",
                     metadata: ["entry": "\(kind.entryKind.rawValue)/\(change.name)", "reason": "\(refusal)"])
             }
-            let pause: Duration =
-                refusal == nil ? Self.longestPause : min((last?.pause ?? .milliseconds(100)) * 2, Self.longestPause)
+            let failures: Int = (last?.failures ?? 0) + 1
+            let pause: Duration = refusal == nil ? Self.longestPause : Self.backoff.pause(after: failures).asDuration
             self.kinds[kind]?.attempts[change.name] = Attempt(
-                change: change, refusal: refusal, pause: pause, due: .now + pause)
+                change: change, refusal: refusal, failures: failures, due: .now + pause)
         }
     }
 

@@ -115,11 +115,11 @@ extension MeshCertificateManager {
                 : "a service gets no mesh certificate, so it can't call or be called", metadata: metadata)
     }
 
-    /// The pause starts at 0.1 s and doubles up to 30 s. A random part of up to half is subtracted, so that many agents
-    /// don't retry at the same time.
+    /// From 0.1 to 30 s.
+    /// - Parameter failures: those before the present one.
     func pause(after failures: Int) -> Nanoseconds {
-        let longest = min(30_000, UInt64(100) << UInt64(min(failures, 10)))
-        return .milliseconds(longest / 2 + self.surroundings.random(longest / 2))
+        Backoff(from: .milliseconds(50), to: .seconds(15), jitter: 1)
+            .pause(after: failures + 1) { self.surroundings.random($0) }
     }
 
     /// - Parameter token: nil if only the registration entitles this agent to the leaf.

@@ -76,8 +76,8 @@ extension MeshAuthorityService {
                 }
                 failures = 0
             } catch {
-                pause = .milliseconds(UInt64(250) << UInt64(min(failures, 6)))
                 failures += 1
+                pause = Backoff(from: .milliseconds(250), to: .seconds(16)).shortest(after: failures)
                 // A new link and a new root need a moment.
                 if failures > 3, !Task.isCancelled { await self.note(trouble: String("\(error)".prefix(1000))) }
             }

@@ -1,4 +1,5 @@
 import ClusterAPI
+import Sockets
 import Transport
 import Units
 

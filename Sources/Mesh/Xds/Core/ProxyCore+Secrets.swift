@@ -3,6 +3,7 @@ import ClusterAPI
 import Logging
 import MeshPolicy
 import Registry
+import Units
 
 // Roots, leaves, the certificates that API gateways show to their clients, and the keys with which proxies check tokens.
 
@@ -13,14 +14,14 @@ extension ProxyCore {
         /// The certificate of each service, with its key. Terminating gateways get it under another name.
         var leaves: [String: (own: EncodedResource, gateways: EncodedResource)] = [:]
         var certificates: [CertificateReference: EncodedResource] = [:]
-        /// The certificates that are being fetched, each with the pause after its next failure.
-        var fetches: [CertificateReference: Duration] = [:]
+        /// The certificates that are being fetched, with the number of failures.
+        var fetches: [CertificateReference: Int] = [:]
         /// The key sets. "" if one could not be loaded. Those from before the start stay until others have come.
         var tokenKeys: [TokenProvider.Keys: String] = [:]
         /// The key sets from before the start that no proxy has needed since. They are saved again only while settling.
         var unclaimedKeys: Set<TokenProvider.Keys> = []
-        /// The last pause of each key set that fails to load.
-        var keyPauses: [TokenProvider.Keys: Duration] = [:]
+        /// The sources whose last load has failed, with the number of failures in a row.
+        var keyFailures: [TokenProvider.Keys: Int] = [:]
         /// The key sets that no proxy waits for any longer.
         var lateKeys: Set<TokenProvider.Keys> = []
     }
@@ -77,7 +78,7 @@ extension ProxyCore {
         if case .files(let chain, let key) = reference.source {
             do { return try .certificate(reference, chain, key) } catch { self.raiseMissing(reference, gateway, error) }
         } else if self.secrets.certificates[reference] == nil, self.secrets.fetches[reference] == nil {
-            self.secrets.fetches[reference] = .milliseconds(200)
+            self.secrets.fetches[reference] = 0
             self.continueFetch(reference, gateway)
         }
         return self.secrets.certificates[reference]
@@ -101,10 +102,11 @@ extension ProxyCore {
     public mutating func notFetched(_ reference: CertificateReference, gateway: String, _ error: any Error)
         -> [ProxyDirective]
     {
-        guard let pause: Duration = self.secrets.fetches[reference] else { return [] }
-        self.secrets.fetches[reference] = min(pause * 2, .seconds(30))
+        guard let earlier: Int = self.secrets.fetches[reference] else { return [] }
+        self.secrets.fetches[reference] = earlier + 1
+        let pause: Nanoseconds = Backoff(from: .milliseconds(200), to: .seconds(30)).shortest(after: earlier + 1)
         self.raiseMissing(reference, gateway, error)
-        return self.finish() + [.pauseFetching(reference, gateway: gateway, pause)]
+        return self.finish() + [.pauseFetching(reference, gateway: gateway, pause.asDuration)]
     }
 
     public mutating func resumeFetching(_ reference: CertificateReference, gateway: String) -> [ProxyDirective] {
@@ -153,7 +155,7 @@ extension ProxyCore {
     }
 
     public mutating func keysLoaded(_ keys: String, from source: TokenProvider.Keys) -> [ProxyDirective] {
-        if self.secrets.keyPauses.removeValue(forKey: source) != nil {
+        if self.secrets.keyFailures.removeValue(forKey: source) != nil {
             self.direct(.log(.info, "the keys for tokens are known again", ["source": source.place]))
         }
         self.clear(.tokenKeys(source))
@@ -161,17 +163,18 @@ extension ProxyCore {
     }
 
     public mutating func keysNotLoaded(from source: TokenProvider.Keys, _ error: any Error) -> [ProxyDirective] {
-        let (known, last): (String, Duration?) = (self.secrets.tokenKeys[source] ?? "", self.secrets.keyPauses[source])
-        if last == nil {
+        let known: String = self.secrets.tokenKeys[source] ?? ""
+        let failures: Int = self.secrets.keyFailures[source, default: 0] + 1
+        if failures == 1 {
             let summary =
                 known.isEmpty
                 ? "the keys for tokens are unknown: proxies refuse the requests that need one"
                 : "the keys for tokens could not be renewed: proxies go on with the known ones"
             self.raise(.tokenKeys(source), Problem(summary: summary, reason: "\(error)"), ["source": source.place])
         }
-        let pause: Duration = last.map { min($0 * 2, .seconds(60)) } ?? .seconds(1)
-        self.secrets.keyPauses[source] = pause
-        return self.setKeys(known, from: source, renewal: pause)
+        self.secrets.keyFailures[source] = failures
+        let pause: Nanoseconds = Backoff(from: .seconds(1), to: .seconds(60)).shortest(after: failures)
+        return self.setKeys(known, from: source, renewal: pause.asDuration)
     }
 
     private mutating func setKeys(_ keys: String, from source: TokenProvider.Keys, renewal: Duration)

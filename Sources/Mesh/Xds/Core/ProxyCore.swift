@@ -199,7 +199,7 @@ public struct ProxyCore: Sendable {
         case .directory: (self.catalog.directory, self.problems.views[.meshNames]) = (nil, nil)
         case .overview: (self.catalog.overview, self.problems.views[.services]) = (nil, nil)
         case .tokenKeys(let keys):
-            (self.secrets.tokenKeys[keys], self.secrets.keyPauses[keys]) = (nil, nil)
+            (self.secrets.tokenKeys[keys], self.secrets.keyFailures[keys]) = (nil, nil)
             self.secrets.lateKeys.remove(keys)
             self.clear(.tokenKeys(keys))
         }

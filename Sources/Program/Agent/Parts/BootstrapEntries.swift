@@ -7,6 +7,7 @@ import MeshRoutes
 import Protocol
 import Registry
 import Synchronization
+import Threads
 import Units
 
 /// Creates the config entries of the setting `config_entries.bootstrap`, unless an entry with the same kind and name
@@ -25,7 +26,7 @@ struct BootstrapEntries: Sendable {
     /// Retries until the entry is accepted. It is refused while there is no leader, or while servers of an older
     /// version are in the cluster.
     func write(_ entry: ConfigEntry) async {
-        var pause = Nanoseconds.milliseconds(250)
+        var failures: Int = 0
         while !Task.isCancelled {
             do throws(ClusterError) {
                 if try await self.make(entry) {
@@ -36,10 +37,10 @@ struct BootstrapEntries: Sendable {
                 return
             } catch {
                 // No warning for the first attempts, because they usually happen before a leader is elected.
-                if pause > .seconds(4) { self.warn(entry, error) }
+                failures += 1
+                if failures > 5 { self.warn(entry, error) }
             }
-            try? await Task.sleep(nanoseconds: pause.rawValue)
-            pause = min(pause + pause, .seconds(60))
+            try? await Backoff(from: .milliseconds(250), to: .seconds(48)).sleep(after: failures)
         }
     }
 

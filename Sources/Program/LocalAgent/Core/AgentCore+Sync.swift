@@ -29,9 +29,9 @@ extension AgentCore {
         /// Until this time, a write of this agent's previous process may still reach the catalog. The next full sync
         /// after that time corrects its effects and sets this to nil.
         var lateWritesEnd: Instant?
-        /// The earliest time for the next write after a failed one, and the length of the last pause.
+        /// The earliest time for the next write after a failed one, and the number of failures in a row.
         var retryAt: Instant?
-        var retryDelay = Nanoseconds.zero
+        var failures: Int = 0
         /// True if the catalog has refused a write since the last full sync.
         var wasRefused = false
         /// Set if the catalog has another node with this node's name. That node keeps the name until its agent is gone.
@@ -174,7 +174,7 @@ extension AgentCore {
             self.sync.fullSyncs += 1
             self.sync.intervalFactor = found?.intervalFactor ?? 1
             self.sync.wasRefused = false
-            self.sync.retryDelay = .zero
+            self.sync.failures = 0
             self.write(Write(rest: self.rows.commands()[...], isFullSync: true), at: now)
         case .readingOwner(var write, var refusals):
             if !isAnother {
@@ -237,7 +237,7 @@ extension AgentCore {
         }
         if write.batch.isEmpty || !self.isRunning {
             self.sync.retryAt = nil
-            self.sync.retryDelay = .zero
+            self.sync.failures = 0
             return self.endExchange(isFullSync: write.isFullSync, succeeded: true, at: now)
         }
         self.sync.exchange = .writing(write)
@@ -277,8 +277,9 @@ extension AgentCore {
         // Another node may get the name in the meantime.
         self.rows.node.holdsName = false
         self.sync.nameTaken?.isCertain = false
-        let delay = self.nextRetryDelay()
-        let wait = delay + self.spread.below(delay)
+        self.sync.failures += 1
+        let (backoff, failures): (Backoff, Int) = (self.backoff, self.sync.failures)
+        let wait: Nanoseconds = backoff.pause(after: failures) { self.spread.below($0) }
         self.sync.retryAt = now + wait
         self.trace(.catalogNotWritten(reason: reason, retryIn: wait, pending: self.outOfSync))
     }
@@ -287,7 +288,7 @@ extension AgentCore {
         self.sync.exchange = .none
         self.sync.isWoken = true
         if isFullSync {
-            let usual: Nanoseconds = Nanoseconds(self.settings.syncInterval.rawValue * self.sync.intervalFactor)
+            let usual: Nanoseconds = .init(self.settings.syncInterval.rawValue * self.sync.intervalFactor)
             let wait = succeeded ? self.sync.wasRefused ? self.waitAfterRefusal : usual : self.waitAfterFailure()
             self.sync.nextFullSync = now + wait + self.spread.below(wait)
             if self.settings.inheritsStatuses, self.sync.fullSyncs == 1 {
@@ -310,8 +311,11 @@ extension AgentCore {
     }
 
     private mutating func nextRetryDelay() -> Nanoseconds {
-        let doubled = Nanoseconds(self.sync.retryDelay.rawValue * 2)
-        self.sync.retryDelay = min(max(doubled, self.settings.retryMinimum), self.settings.retryMaximum)
-        return self.sync.retryDelay
+        self.sync.failures += 1
+        return self.backoff.shortest(after: self.sync.failures)
+    }
+
+    private var backoff: Backoff {
+        Backoff(from: self.settings.retryMinimum, to: self.settings.retryMaximum, jitter: 1)
     }
 }

@@ -22,7 +22,7 @@ extension AgentCore {
         let checks: [Trouble] = self.rows.sortedChecks.filter(\.mark.isRejected).map {
             Trouble(.registrationRefused, $0.row.id, "the check \($0.row.id)", services: [$0.row.serviceName])
         }
-        if !checks.isEmpty || self.sync.retryDelay == .zero && !self.sync.wasRefused { return checks }
+        if !checks.isEmpty || self.sync.failures == 0 && !self.sync.wasRefused { return checks }
         return [Trouble(.syncStuck, "", "the catalog lacks \(Words.count(missing, "change"))")]
     }
 }

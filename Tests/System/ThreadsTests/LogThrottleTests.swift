@@ -1,6 +1,6 @@
 import NIOCore
 import Testing
-import Transport
+import Threads
 
 struct LogThrottleTests {
     @Test func aFullThrottleForgetsOnlyItsOldestAddresses() {
@@ -11,5 +11,11 @@ struct LogThrottleTests {
         #expect((0..<33_000).allSatisfy(isNew))
         #expect(!(10_000..<33_000).contains(where: isNew))
         #expect(isNew(0))
+    }
+
+    @Test func aWarningReturnsAfterItsInterval() {
+        let throttle = LogThrottle(every: .minutes(1))
+        let start = NIODeadline.now()
+        #expect((0..<130).filter { throttle.isNew("full", now: start + .seconds(Int64($0))) } == [0, 60, 120])
     }
 }
