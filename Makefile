@@ -24,7 +24,7 @@ PROXY ?= envoy
 OPTIMIZED ?= 0
 
 .PHONY: debug up down mesh-demo platform platform-down \
-    test test-due test-all test-nomad test-providers test-kubernetes test-platform test-migration test-arm64 verify chaos bench bench-agents soak simulate acceptance lint format pictures package dist \
+    test test-due test-all test-nomad test-providers test-kubernetes test-platform test-migration test-arm64 verify chaos bench bench-agents soak simulate acceptance lint format docs pictures package dist \
     debug-all build build-all needs-build needs-test needs-core needs-due needs-all needs-bench needs-chaos clean
 
 debug: needs-build
@@ -187,6 +187,11 @@ lint:
 format:
 	find Package.swift Sources Tests Benchmarks -name '*.swift' -not -path '*/Generated/*' -print0 \
 	    | xargs -0 $(SWIFT) format format --in-place --configuration .swift-format
+
+# The manual as a site with search, in .build/site.
+docs:
+	@.ci/need python3 python3-venv
+	scripts/make-site
 
 # Makes the pictures of docs/guides/ui.md anew.
 pictures: build
