@@ -27,6 +27,16 @@ public struct RecoveryPlan: Sendable {
         return server.members.first { $0.id == server.leader }?.name ?? "another server"
     }
 
+    /// True if a server follows the leader of other members. One that has lost its log knows no members, but it may still get a
+    /// late heartbeat of this cluster's leader.
+    public var meetsAnotherCluster: Bool {
+        let members: Set<UInt64> = Set(self.chosen.members.map(\.id))
+        return !members.isEmpty
+            && self.answering.contains {
+                $0.leader != 0 && members.isDisjoint(with: $0.members.map(\.id) + [$0.leader])
+            }
+    }
+
     /// The servers that can elect a leader together; nil if they are no majority. The chosen one counts also while it is stopped.
     /// Alone it never does: that is how the only server of a cluster gets over a damaged log.
     public var majority: [String]? {

@@ -20,6 +20,14 @@ struct RecoveryPlanTests {
         #expect(plan.majority == ["s1", "s2"] && plan.lost == ["s3"])
     }
 
+    @Test func aServerWithoutALogThatHasHeardTheOldLeaderIsNoOtherCluster() {
+        var (empty, stranger) = (self.server(2, of: 1...3, damage: "lost"), self.server(4, of: 4...6))
+        (empty.members, empty.leader, stranger.leader) = ([], 1, 5)
+        let chosen = self.server(1, of: 1...3)
+        #expect(!RecoveryPlan(chosen: chosen, answering: [empty], named: []).meetsAnotherCluster)
+        #expect(RecoveryPlan(chosen: chosen, answering: [empty, stranger], named: []).meetsAnotherCluster)
+    }
+
     @Test func aStoppedServerLowersTheRiskButIsNoMajority() {
         let plan = RecoveryPlan(chosen: self.server(1, of: 1...3), answering: [], named: [self.server(2, of: 1...3)])
         #expect(plan.majority == nil && plan.risks.isEmpty)

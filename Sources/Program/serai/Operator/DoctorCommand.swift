@@ -140,7 +140,7 @@ struct DoctorCommand: AsyncParsableCommand {
 
     /// Programs get a report whatever happens.
     private static func failure(_ client: APIClient?, _ summary: String, remedy: String, command: String) -> Report {
-        let finding: Finding = .init(
+        let finding = Finding(
             "doctor-failed", .critical, subjects: client.map { [CommandFailure($0.base).text] } ?? [],
             summary: CommandFailure(summary).text, remedy: remedy, command: command)
         var report: Report = .init([finding])

@@ -83,10 +83,7 @@ struct RaftRecover: AsyncParsableCommand {
                 chosen: try Self.log(of: server), answering: server.situation.survey.servers, named: named)
             let isAlone = plan.chosen.members.count == 1
             guard let leader = plan.leader else { return (server, plan) }
-            let members: Set<UInt64> = Set(plan.chosen.members.map(\.id))
-            if let other = plan.answering.first(where: { $0.leader != 0 }), !members.isEmpty,
-                members.isDisjoint(with: other.members.map(\.id))
-            {
+            if plan.meetsAnotherCluster {
                 throw CommandFailure(
                     "Error! \(leader) leads a cluster that has none of this server's members. Nothing was changed.\n"
                         + "If those servers have started empty, stop them, and run this command again.")
