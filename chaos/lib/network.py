@@ -48,7 +48,7 @@ class Network:
     def __init__(self):
         run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/run")
         run("ip", "link", "set", "lo", "up")
-        run("ip", "link", "add", "name", "br0", "type", "bridge")
+        run("ip", "link", "add", "name", "br0", "address", "02:00:00:00:00:fe", "type", "bridge")
         run("ip", "addr", "add", CLIENTS + "/24", "dev", "br0")
         run("ip", "link", "set", "br0", "up")
         self.addresses = {}

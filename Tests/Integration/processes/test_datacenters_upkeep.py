@@ -232,6 +232,8 @@ def test_a_token_that_a_restore_brings_back_stays_revoked(pair, folder, way):
     primary, secondary = pair
     server, revoked, kept = primary.any_server(), secondary.token(), secondary.token()
     server.serai("snapshot", "save", folder / "backup")
+    # A secondary may miss a token that lives for less than half a second: see docs/known-limitations.md.
+    stays(lambda: secondary.knows(revoked), seconds=1)
     server.delete(f"/v1/acl/token/{revoked.accessor}")
     eventually(lambda: not secondary.knows(revoked))
     server.serai("snapshot", "restore", folder / "backup")
@@ -254,6 +256,7 @@ def test_the_last_management_token_outlasts_its_revocation(pair, folder):
     server.serai("snapshot", "save", folder / "backup")
     second = secondary.token(Policies=[{"Name": "global-management"}])
     local = secondary.token(Local=True, Policies=[{"Name": "global-management"}])
+    stays(lambda: secondary.knows(first), seconds=1)
     server.delete(f"/v1/acl/token/{server.get('/v1/acl/token/self')['AccessorID']}", token=second)
     secondary.operate_with(local)
     eventually(lambda: not secondary.knows(first))

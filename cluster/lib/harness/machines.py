@@ -139,7 +139,10 @@ class Machines(Cluster):
                 "machines change the network and /etc/resolv.conf: use Tests/Integration/processes/run and `# root:`"
             )
         switch = switch_of(self.network)
-        ip(f"link add {switch} type bridge", f"link set {switch} up", f"address add {self.network}.254/24 dev {switch}")
+        # A bridge would take the lowest MAC address of its ports. A new machine would then cut the others off from
+        # `OUTSIDE`, until their ARP entries expire.
+        ip(f"link add {switch} address 02:00:00:00:00:fe type bridge")
+        ip(f"link set {switch} up", f"address add {self.network}.254/24 dev {switch}")
         if 6 in families:
             ip(f"address add {NETWORK6}254/64 dev {switch} nodad")
         super().__init__(folder, *arguments, **options)
