@@ -5,6 +5,8 @@ import Glibc
 import JSON
 import LocalAgent
 import Logging
+import NIOCore
+import NIOPosix
 import Protocol
 import Registry
 import Synchronization
@@ -24,10 +26,12 @@ struct FleetCommand: AsyncParsableCommand {
     @Option(help: "A management token.") var token: String
     @Argument(help: "The servers, as HOST:PORT.") var servers: [String]
 
-    func run() async throws {
+    @MainActor func run() async throws {
+        // A task then goes on in the thread that has woken it. That saves a tenth of the CPU time in an outage.
+        NIOSingletons.unsafeTryInstallSingletonPosixEventLoopGroupAsConcurrencyGlobalExecutor()
         var fleet: Fleet = .init(layout: Layout(agents: self.agents), token: self.token, agents: [])
         // `readLine` blocks, so it runs on the main thread, which has nothing else to do.
-        while let line = await MainActor.run(body: { readLine() }) {
+        while let line = readLine() {
             let words: [String] = line.split(separator: " ").map(String.init)
             let numbers: [Int] = words.compactMap { Int($0) } + [0, 0]
             var answer: [Int] = []

@@ -7,6 +7,7 @@ import FoundationEssentials
 import Glibc
 import LocalAgent
 import Logging
+import NIOCore
 import NIOPosix
 import Protocol
 import Registry
@@ -55,7 +56,7 @@ final class FleetAgent: Sendable {
         settings.joinToken = Secret(joinToken)
         settings.beforeSearch = { await SearchQueue.shared.wait() }
         let link: AgentLink = AgentLink.startInMemory(
-            settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
+            settings, group: MultiThreadedEventLoopGroup.singleton.next(), logger: logger)
         var own: LocalAgentSettings = .init(
             nodeName: name, nodeUUID: link.identity.nodeUUID, datacenter: settings.datacenter, address: address,
             seed: UInt64(number), wallClock: { SystemClock.wallTime() })
