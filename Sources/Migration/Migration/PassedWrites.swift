@@ -2,9 +2,11 @@ import AccessPolicy
 import Certificates
 import ConsulImport
 import ConsulRecords
+import FoundationEssentials
 import HTTPAPI
 import JSON
 import MeshPolicy
+import NIOCore
 import PreparedQueries
 import Protocol
 import Registry
@@ -19,6 +21,8 @@ struct PassedWrites: Sendable, Codable {
     var rows: Set<String> = []
     /// The first words of the other paths after `/v1/`, such as `acl`.
     var subjects: Set<String> = []
+    /// Nil if they are not all known: there were too many, or a server has an older version.
+    var values: KeyValues? = .init()
 
     /// Beyond this, all keys count as written through Serai.
     private static let mostKeys: Int = 20_000
@@ -29,6 +33,9 @@ struct PassedWrites: Sendable, Codable {
             decoding: request.path.dropFirst(4).prefix { $0 != UInt8(ascii: "/") }, as: UTF8.self)
         if subject == "kv" {
             self.add(key: Array(request.rest), isTree: request.query.has("recurse"))
+            if request.method == .put {
+                self.values?.notePassed(Array(request.body.readableBytesView), of: Array(request.rest))
+            }
         } else if subject == "txn" {
             for operation in (try? request.json())?.elements ?? [] {
                 let fields: JSONFields? = try? JSONFields(operation, type: "")
@@ -36,14 +43,25 @@ struct PassedWrites: Sendable, Codable {
                     self.subjects.formUnion(["catalog", "session"])
                     continue
                 }
-                self.add(
-                    key: Array(((try? row.string("Key")) ?? "").utf8), isTree: row["Verb"] == .string("delete-tree"))
+                let key: [UInt8] = Array(((try? row.string("Key")) ?? "").utf8)
+                self.add(key: key, isTree: row["Verb"] == .string("delete-tree"))
+                self.values?.notePassed(Self.value(row["Value"]), of: key)
             }
         } else if self.rows.count < Self.mostKeys, let row = Self.row(of: request, subject, answer) {
             self.rows.insert(String(row.asciiLowercased.prefix(4096)))
         } else {
             self.subjects.insert(subject == "connect" ? "config" : subject)
         }
+    }
+
+    /// - Parameter found: Consul's response to a read of the key, right before a write to it.
+    mutating func add(_ found: JSONValue, of key: [UInt8]) {
+        guard let row = found.elements.first?.fields, case .number(let index)? = row["ModifyIndex"] else { return }
+        self.values?.noteFound(Self.value(row["Value"]), of: key, modifiedAt: UInt64(index) ?? 0)
+    }
+
+    private static func value(_ base64: JSONValue?) -> [UInt8] {
+        base64?.text.flatMap { Data(base64Encoded: $0) }.map { Array($0) } ?? []
     }
 
     /// Nil for a request that is not about one session, token or node. Empty if it has made none.
@@ -57,6 +75,7 @@ struct PassedWrites: Sendable, Codable {
     private func has(_ row: String) -> Bool { self.rows.contains(row.asciiLowercased) }
 
     private mutating func add(key: [UInt8], isTree: Bool) {
+        if self.values?.count ?? 0 >= Self.mostKeys || key.count > 4096 { self.values = nil }
         if self.keys.count + self.trees.count >= Self.mostKeys || key.count > 4096 { return self.trees = [[]] }
         if isTree { self.trees.insert(key) } else { self.keys.insert(key) }
     }
@@ -66,6 +85,7 @@ struct PassedWrites: Sendable, Codable {
         self.trees.formUnion(other.trees)
         self.rows.formUnion(other.rows)
         self.subjects.formUnion(other.subjects)
+        if let values = other.values { self.values?.add(values) } else { self.values = nil }
     }
 
     /// The changes between two states that none of these writes explains.
@@ -86,6 +106,7 @@ struct PassedWrites: Sendable, Codable {
             if !isPassed(entry.key) { found.append("key \(entry.key)") }
         }
         let since: UInt64 = old.state.index
+        found += self.values?.bypassed(from: old.rows, at: since, to: new.rows).map { "key \($0)" } ?? []
         if !self.subjects.contains("session") {
             found += new.sessions.filter { $0.createIndex > since && !self.has($0.id) }.map {
                 "session \($0.name) on \($0.node)"

@@ -47,15 +47,7 @@ struct RowCopy {
         for session in sessions { try self.add(bytes: 256) { try $0.load(.session(session)) } }
         self.endBatch()
         var last: LogCopy = .init()
-        var ending: LogCommand = .init()
-        ending.sessionDestroy.ids = sessions.filter { session in
-            (session.nodeChecks + session.serviceChecks).contains { id in
-                let gossip: HealthCheck? =
-                    id == Registry.agentCheckID ? present.check(CatalogPlan.gossipCheck, onNode: session.node) : nil
-                return (present.check(id, onNode: session.node) ?? gossip)?.status ?? .critical == .critical
-            }
-        }.map(\.id)
-        last.commands = (ending.sessionDestroy.ids.isEmpty ? [] : [ending]) + [DocumentStore.putting(finished.document)]
+        last.commands = SessionTerms.ending(sessions, in: present) + [DocumentStore.putting(finished.document)]
         self.copies.append(last)
     }
 

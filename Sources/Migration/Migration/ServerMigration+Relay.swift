@@ -133,7 +133,8 @@ extension ServerMigration: Relay {
     private func pass(write request: APIRequest, _ record: MigrationRecord, _ api: HTTPAPI) async throws(APIError)
         -> PeerHTTPResponse
     {
-        self.note(request, nil, record)
+        await self.noteValue(before: request, record)
+        self.note(record) { $0.add(request, nil) }
         request.notePassedOn()
         let answer: PeerHTTPResponse
         do throws(ConsulFailure) {
@@ -146,7 +147,7 @@ extension ServerMigration: Relay {
             throw APIError(
                 500, error.wasSent ? "outcome unknown: \(error)" : "\(error). It owns the data, so nothing was written")
         }
-        self.note(request, answer, record)
+        self.note(record) { $0.add(request, answer) }
         let after: MigrationRecord?
         do throws(APIError) {
             after = try await self.record(after: [.copying], api)
@@ -156,16 +157,28 @@ extension ServerMigration: Relay {
         guard let after else {
             throw APIError(ClusterError.outcomeUnknown("Serai has taken over from Consul meanwhile"))
         }
-        self.note(request, answer, after)
+        self.note(after) { $0.add(request, answer) }
         return answer
     }
 
-    private func note(_ request: APIRequest, _ answer: PeerHTTPResponse?, _ record: MigrationRecord) {
+    private func note(_ record: MigrationRecord, _ change: (inout PassedWrites) -> Void) {
         guard let id = record.finish?.id else { return }
         self.state.withLock { state in
             if state.passed.id != id { state.passed = (id, PassedWrites()) }
-            state.passed.writes.add(request, answer)
+            change(&state.passed.writes)
         }
+    }
+
+    /// While a finish looks for clients that bypass Serai, a write must not cover their traces.
+    private func noteValue(before request: APIRequest, _ record: MigrationRecord) async {
+        guard record.finish != nil, request.path.starts(with: "/v1/kv/".utf8), !request.query.has("recurse") else {
+            return
+        }
+        let target: String = "/v1/kv/" + PercentEncoding.of(bytes: request.rest, keeping: "/")
+        // The write itself reports a Consul that fails.
+        let found: PeerHTTPResponse? = try? await self.client(for: record).send("GET", target, timeout: .seconds(1))
+        guard let found, found.status == 200, let rows = try? found.json else { return }
+        self.note(record) { $0.add(rows, of: Array(request.rest)) }
     }
 
     /// A session belongs to the machine of its client, and Consul would take its own server for that.

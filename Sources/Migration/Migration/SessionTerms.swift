@@ -1,4 +1,6 @@
+import ClusterAPI
 import FoundationEssentials
+import Protocol
 import Registry
 import Units
 
@@ -39,6 +41,29 @@ public struct SessionTerms: Codable {
             }
         }
         return (sessions, unreadable)
+    }
+
+    /// Lets the sessions in a backup of the copy end again. Consul won't end them after a restore.
+    public static func release(in backup: inout Registry) {
+        let documents: [Document] = backup.documents(self.kind).value
+        let copied: Set<String> = Set(documents.map(\.name))
+        let sessions: [Session] = self.restoredSessions(in: backup).sessions.filter { copied.contains($0.id) }
+        for session in sessions { try? backup.load(.session(session)) }
+        let removals: [LogCommand] = documents.map { DocumentStore.deleting(self.kind, $0.name) }
+        _ = backup.tryOut(self.ending(sessions, in: backup) + removals)
+    }
+
+    /// Ends those of the restored sessions whose checks have failed.
+    static func ending(_ sessions: [Session], in copy: Registry) -> [LogCommand] {
+        var command: LogCommand = .init()
+        command.sessionDestroy.ids = sessions.filter { session in
+            (session.nodeChecks + session.serviceChecks).contains { id in
+                let gossip: HealthCheck? =
+                    id == Registry.agentCheckID ? copy.check(CatalogPlan.gossipCheck, onNode: session.node) : nil
+                return (copy.check(id, onNode: session.node) ?? gossip)?.status ?? .critical == .critical
+            }
+        }.map(\.id)
+        return command.sessionDestroy.ids.isEmpty ? [] : [command]
     }
 
     private static func restored(_ copied: Session, _ stored: SessionTerms?) -> Session {

@@ -7,6 +7,7 @@ import HTTPAPI
 import Logging
 import MeshCA
 import MeshPolicy
+import Migration
 import NIOCore
 import NIOPosix
 import OperatorRoutes
@@ -72,8 +73,10 @@ struct ServerSnapshots: SnapshotAPI {
         }
         switch content {
         case .serai(let pieces):
-            let (state, made) = try await self.server.read(backup: Backup.bytes(of: pieces))
-            return (ReadBackup(state: state, made: made), state.indexFloor)
+            let read = try await self.server.read(backup: Backup.bytes(of: pieces))
+            var state: Registry = read.state
+            SessionTerms.release(in: &state)
+            return (ReadBackup(state: state, made: read.made), state.indexFloor)
         case .consul(let state):
             let target: Translation.Target = .init(
                 present: try await self.server.view(.default, timeout: .seconds(10)).registry,

@@ -308,6 +308,16 @@ def test_the_finish_names_those_who_still_use_consul(cluster, consul):
             consul.agents[0].put("/v1/acl/token", {})
             consul.agents[0].put("/v1/session/create", {})
     assert "without Serai: node bypass." in finished.result().stderr
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        finished = pool.submit(finish, cluster)
+        # Each direct write is covered at once.
+        while not finished.done():
+            for node in (server, consul.agents[0]):
+                node.put("/v1/kv/app/shared", str(time.time()))
+            cluster.any_server().put("/v1/kv/app/through", str(time.time()))
+            consul.agents[0].put("/v1/kv/app/through", str(time.time()))
+            time.sleep(0.1)
+    assert "without Serai: key app/shared." in finished.result().stderr
     assert status(cluster)["Phase"] == "following"
 
 

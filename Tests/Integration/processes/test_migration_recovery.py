@@ -3,10 +3,12 @@
 """A migration has a way on when its token or all of Consul is lost."""
 
 import re
+import shutil
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import advice
+import backups
 import doctor
 import pages
 import pytest
@@ -88,7 +90,7 @@ def test_a_look_up_at_a_silent_consul_is_bounded_and_logged(cluster, consul):
     eventually(lambda: "migration-" not in report(consul))
 
 
-def test_the_copy_becomes_the_owner_with_sessions_that_can_end(cluster, consul):
+def test_the_copy_becomes_the_owner_with_sessions_that_can_end(cluster, consul, folder):
     (moved, other), server = consul.agents, cluster.any_server()
     command = PAGE.block("finish -consul-is-lost").code.split()[1:]
     moved.put("/v1/agent/check/register", {"Name": "disk", "TTL": "1h", "Status": "passing"})
@@ -102,6 +104,10 @@ def test_the_copy_becomes_the_owner_with_sessions_that_can_end(cluster, consul):
         assert node.put(f"/v1/kv/lock/{key}?acquire={session}", "x") is True
     (before,) = other.get(f"/v1/session/node/{other}")
     eventually(lambda: server.serai("migrate", "status"))
+    server.config |= backups.into(folder / "backups")
+    server.reload()
+    backups.wait_for_more(server)
+    shutil.copy(folder / "backups" / backups.status(server)["Last"]["Name"], folder / "copy.snap")
     assert "Consul still runs" in server.serai(*command, check=False).stderr
 
     consul.kill(consul.servers[0])
@@ -127,3 +133,13 @@ def test_the_copy_becomes_the_owner_with_sessions_that_can_end(cluster, consul):
     eventually(lambda: [row["CheckID"] for row in other.get(f"/v1/health/node/{other}")], ["serfHealth"].__eq__)
     assert moved.put("/v1/kv/ours", "x") is True and moved.dig("db.service.consul") == [other.host]
     assert "migration-" not in report(consul)
+
+    # A backup from before the finish has the sessions of the copy, which only Consul could end.
+    server.serai("snapshot", "restore", folder / "copy.snap")
+    assert "lock/expired" in server.get("/v1/kv/lock/?keys")
+    eventually(lambda: server.get("/v1/kv/lock/?keys"), ["lock/kept"].__eq__, seconds=60)
+    (after,) = other.get(f"/v1/session/node/{other}")
+    assert all(after[field] == before[field] for field in ("ID", "TTL", "LockDelay", "Behavior", "NodeChecks"))
+    assert moved.put("/v1/kv/ours", "x") is True
+    eventually(lambda: moved.dig("db.service.consul"), lambda found: other.host in found)
+    eventually(lambda: "migration-" not in report(consul))

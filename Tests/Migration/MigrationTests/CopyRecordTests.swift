@@ -15,6 +15,21 @@ struct CopyRecordTests {
         #expect(delays == [.seconds(15), .seconds(15), .seconds(3)])
     }
 
+    @Test func theSessionsOfARestoredCopyCanEndAndOthersStayAsTheyAre() throws {
+        var registry: Registry = .init()
+        for id in ["copied", "failed", "own"] { try registry.load(.session(Session(id: id, node: "m"))) }
+        var terms = Session(id: "copied", node: "m", lockDelay: .seconds(3))
+        registry.load(try SessionTerms.document(of: terms))
+        (terms.id, terms.nodeChecks) = ("failed", ["gone"])
+        registry.load(try SessionTerms.document(of: terms))
+        let own = registry.session("own").value
+        SessionTerms.release(in: &registry)
+        #expect(registry.session("copied").value?.lockDelay == .seconds(3))
+        #expect(registry.session("failed").value == nil)
+        #expect(registry.session("own").value == own)
+        #expect(registry.documents(SessionTerms.kind).value.isEmpty)
+    }
+
     @Test func anUnreadableStampIsNotAMissingOne() throws {
         func hasStamp(_ body: String?) throws -> Bool {
             var registry: Registry = .init()
