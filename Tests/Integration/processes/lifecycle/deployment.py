@@ -122,6 +122,20 @@ class Deployment(Machines):
             addresses = [f"-address={host}:{GATEWAY_PORT}", f"-peering-address={host}:{PEERS_PORT}"]
             self.mesh.start_envoy(self.agent(1), "mesh-gateway", token, ["-gateway=mesh", "-register", *addresses])
 
+    def restart_proxies(self) -> None:
+        """A proxy's restart interrupts its service, so the calls pause."""
+        routes = [(self, "api"), *((self, other.name) for other in self.callees)]
+        routes += [(other, self.name) for other in self.callees]
+        with contextlib.ExitStack() as paused:
+            for caller, upstream in routes:
+                paused.enter_context(caller.traffic.streams["calls" if upstream == "api" else upstream].turn)
+            for process in self.mesh.processes:
+                process.stop()
+                with (self.api if process is self.api.envoy.process else self.web).node.inside():
+                    process.start()
+            for caller, upstream in routes:
+                caller.web.reaches(upstream)
+
     def __exit__(self, kind: object, *_: object) -> None:
         self.over.set()
         for workload in self.mesh.workloads:

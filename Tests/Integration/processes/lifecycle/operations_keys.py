@@ -1,6 +1,5 @@
 """Rotations, as in docs/guides/cluster-key.md and mesh/certificates.md."""
 
-import contextlib
 import json
 import shutil
 
@@ -14,20 +13,10 @@ from .tables import operation
 def rotate_key(site: Deployment) -> None:
     site.agent(1).serai("cluster", "rotate-key", token=site.token('acl = "write"\noperator = "read"'))
     shutil.copy(site.any_server().data / "cluster.key", site.saved_key)
-    # HTTPS clients restart to read the new ca.pem. A proxy's restart interrupts its service, so the calls pause.
+    # HTTPS clients restart to read the new ca.pem.
     for node in site.nodes:
         node.tls = None
-    routes = [(site, "api"), *((site, other.name) for other in site.callees)]
-    routes += [(other, site.name) for other in site.callees]
-    with contextlib.ExitStack() as paused:
-        for caller, upstream in routes:
-            paused.enter_context(caller.traffic.streams["calls" if upstream == "api" else upstream].turn)
-        for process in site.mesh.processes:
-            process.stop()
-            with (site.api if process is site.api.envoy.process else site.web).node.inside():
-                process.start()
-        for caller, upstream in routes:
-            caller.web.reaches(upstream)
+    site.restart_proxies()
 
 
 @operation()

@@ -1,6 +1,6 @@
 """Restarts, replacements and moves, as in docs/guides/operations.md and upgrading.md."""
 
-from harness import SERAI, eventually, run
+from harness import SERAI, eventually, find_previous, run
 
 from . import links
 from .deployment import Deployment, Host, start_together
@@ -37,13 +37,31 @@ def restart_all_servers_at_once(site: Deployment) -> None:
 @operation()
 def upgrade(site: Deployment) -> None:
     site.agent(1).serai("snapshot", "save", site.folder / "before-upgrade.snap")
-    site.program = SERAI
-    for node in site.nodes:
-        site.host(node).installed = SERAI
-        with node.inside():
-            run(SERAI, "validate", node.write_config())
+    install(site, SERAI)
     restart_servers(site)
     restart_agents(site)
+
+
+@operation()
+def roll_back(site: Deployment) -> None:
+    install(site, find_previous())
+    restart_agents(site)
+    site.restart_proxies()
+    leader = site.leader()
+    for server in sorted(site.servers, key=lambda server: server is leader):
+        site.wait_until_healthy()
+        server.stop()
+        for file in server.data.glob("raft/journal.db*"):
+            file.unlink()
+        server.start()
+
+
+def install(site: Deployment, program: str) -> None:
+    site.program = program
+    for node in site.nodes:
+        site.host(node).installed = program
+        with node.inside():
+            run(program, "validate", node.write_config())
 
 
 @operation()

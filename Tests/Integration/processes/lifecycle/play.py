@@ -83,7 +83,7 @@ def play(folder: pathlib.Path, seed: int, steps: Sequence[str], program: str) ->
             struck.wait_for_voters()
             # The doctor of a site that still runs the release is not under test.
             asked = {site.agent(1): tokens[site] for site in everywhere if site.program == SERAI}
-            asked[struck.servers[-1]] = tokens[struck]
+            asked |= {struck.servers[-1]: tokens[struck]} if struck.program == SERAI else {}
             with concurrent.futures.ThreadPoolExecutor() as pool:
                 list(pool.map(wait_for_doctor, asked, asked.values()))
             run_uses(everywhere[0], everywhere if number == len(steps) else [struck])

@@ -12,6 +12,8 @@ from harness.waiting import SEED
 from .tables import ALONE, OPERATIONS, ROLES
 
 SEARCHED_LENGTH = 8
+#: These run only if they are named.
+VERSION_CHANGES = {"upgrade", "roll_back"}
 #: Three sites take much CPU time, so by default they get only these operations.
 QUICK = [
     "disconnect", "export", "join", "leave", "peer_again", "promote", "restart_servers", "restore_and_accept",
@@ -20,7 +22,7 @@ QUICK = [
 
 
 def chosen_from() -> list[str]:
-    return sorted(set(OPERATIONS) - {"upgrade"})
+    return sorted(set(OPERATIONS) - VERSION_CHANGES)
 
 
 def can_hit(name: str, role: str) -> bool:
@@ -36,7 +38,7 @@ def named(word: str, dice: random.Random) -> list[str]:
     """The steps for one word of LIFECYCLE_OPERATIONS. Without a role, the seed chooses one."""
     name, _, role = word.partition("@")
     known = chosen_from()
-    if name != "all" and name not in known:
+    if name != "all" and name not in OPERATIONS:
         raise Failed(f"LIFECYCLE_OPERATIONS has {name}; write all, or some of {','.join(known)}")
     names = dice.sample(known, len(known)) if name == "all" else [name]
     if not role:
