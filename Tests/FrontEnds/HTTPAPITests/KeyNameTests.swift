@@ -35,6 +35,13 @@ import Testing
         #expect(await api.get("/v1/kv/a/b?raw").body == "old")
     }
 
+    @Test(arguments: [("", true), ("=1", true), ("=true", true), ("=false", false), ("=False", false), ("=0", false)])
+    func aDeletionTakesTheValueOfRecurse(value: String, isTree: Bool) async {
+        let api = await self.store("a", "a/b")
+        #expect(await api.delete("/v1/kv/a?recurse\(value)").body == "true")
+        #expect(await api.get("/v1/kv/?keys").body == (isTree ? "[]" : "[\"a/b\"]"))
+    }
+
     @Test(arguments: ["/a/b/", "a//b/", "a/b//", "./a/b/", "a/x/../b/", "%2Fa%2Fb%2F"], [true, false])
     func aProgramFindsWhatItAndEarlierReleasesWrote(prefix: String, wasCleaned: Bool) async {
         let folder = wasCleaned ? "a/b/" : prefix
