@@ -152,7 +152,7 @@ let modules: [Module] = [
         products: [nioCore, nioPosix, nioSSL], optimized: false),
     Module(
         path: "Cluster/ServerDiscovery",
-        imports: ["Units", "TextFiles", "JSON", "Processes", "Transport", "WebClient", "AWS"],
+        imports: ["Units", "TextFiles", "JSON", "Processes", "Threads", "Transport", "WebClient", "AWS"],
         products: [nioCore, logging], optimized: false),
     Module(
         path: "Migration/ConsulGossip", imports: ["Units", "MessagePack", "Cryptography"],

@@ -258,7 +258,7 @@ public final class AgentLink: Sendable {
     /// Requests the first certificate until a server issues one. If a server refuses a join token, the process ends,
     /// because a retry would change nothing. A JWT may be replaced, and a name may become free.
     private func joinCluster() async {
-        var (told, attempts) = ("", 0)
+        let warnings: LogThrottle = .init(every: .minutes(1))
         while !Task.isCancelled, self.state.withLock({ $0.connections == nil }) {
             guard self.settings.joinToken != nil || self.settings.introduction != nil else {
                 return self.settings.fatal(self.settings.tokenLack)
@@ -279,11 +279,9 @@ public final class AgentLink: Sendable {
             } catch TransportError.joinRefused(let reason) {
                 return self.settings.fatal("the cluster refuses this node: \(reason)")
             } catch {
-                // If the error stays the same, it is logged only once a minute.
-                if told != "\(error)" || attempts.isMultiple(of: 60) {
+                if warnings.isNew("\(error)") {
                     self.logger.warning("could not join yet", metadata: ["reason": "\(error)"])
                 }
-                (told, attempts) = ("\(error)", attempts + 1)
                 self.state.withLock { $0.joinFailure = error as? TransportError }
                 // Servers count the refusals of each address.
                 if case TransportError.refused = error { try? await Task.sleep(nanoseconds: 1_000_000_000) }

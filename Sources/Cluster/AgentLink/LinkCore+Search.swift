@@ -156,8 +156,9 @@ extension LinkCore {
         // After an outage, all agents return at once, and each needs a handshake and its views. Servers that are too slow must get
         // fewer, or none would finish in time.
         let usual: Nanoseconds = min(Nanoseconds(4 * self.spreadTime.rawValue), .seconds(10))
-        let doubled: Nanoseconds = .init(usual.rawValue << min(self.search?.slowRounds ?? 0, 2))
-        let spread: Nanoseconds = max(self.spreadTime, min(doubled, .seconds(25)))
+        let slowRounds: Int = min(Int(self.search?.slowRounds ?? 0), 2)
+        let doubled: Nanoseconds = Backoff(from: usual, to: .seconds(25)).shortest(after: slowRounds + 1)
+        let spread: Nanoseconds = max(self.spreadTime, doubled)
         let longest: Nanoseconds = max(isLong ? .seconds(1) : .zero, spread)
         guard longest > .milliseconds(200) else { return .milliseconds(100) }
         return self.random.duration(from: Nanoseconds(longest.rawValue / 2), to: longest)

@@ -10,8 +10,8 @@ public struct RenewalTimes: Sendable {
 
     /// The time between two attempts, in seconds.
     public static let attemptInterval: Int64 = 60
-    /// The longest time between two attempts while only names are missing, in seconds.
-    private static let namesIntervalMax: Int64 = 3600
+    /// The time between two attempts while only names are missing.
+    private static let namesBackoff: Backoff = .init(from: .seconds(60), to: .seconds(3600))
     /// The time between two warnings, in seconds; shorter on the last day.
     private static let warningInterval: Int64 = UnixSeconds.day
     private static let lastDayInterval: Int64 = UnixSeconds.hour
@@ -32,8 +32,8 @@ public struct RenewalTimes: Sendable {
             self.namesAttempts = 0
             return false
         }
-        let pause = Self.attemptInterval << max(0, min(self.namesAttempts, 10) - 1)
-        let interval = isOld ? Self.attemptInterval : min(pause, Self.namesIntervalMax)
+        let pause: Nanoseconds = Self.namesBackoff.shortest(after: self.namesAttempts)
+        let interval: Int64 = isOld ? Self.attemptInterval : Int64(pause.rawValue / 1_000_000_000)
         if let lastAttempt, now >= lastAttempt, now < lastAttempt.adding(seconds: interval) { return false }
         self.lastAttempt = now
         self.namesAttempts = isOld ? 0 : self.namesAttempts + 1

@@ -1,6 +1,8 @@
 import AWS
 import Logging
+import NIOCore
 import Synchronization
+import Threads
 import Units
 
 /// Asks the items of `retry_join` while a node looks for servers, and keeps their last answers. Each item is asked in a task
@@ -13,14 +15,14 @@ public final class ServerFinder: Sendable {
         var addresses: [String]?
         /// Whether a question has ended, with an answer or without.
         var wasAsked = false
-        /// The last warning, until an answer has addresses.
-        var warning: (text: String, at: ContinuousClock.Instant)?
+        var hasTrouble: Bool = false
     }
 
     private let items: [JoinItem]
     private let spare: [String]
     private let ports: JoinPorts
     private let surroundings: Surroundings
+    private let warnings: LogThrottle = .init(every: .minutes(1))
     /// One question for each item. Nil after `stop`.
     private let questions: Mutex<[Question]?>
 
@@ -111,19 +113,13 @@ public final class ServerFinder: Sendable {
         let isNews: Bool = self.questions.withLock { questions in
             guard var question = questions?[position] else { return false }
             defer { questions?[position] = question }
-            let isChanged = question.warning != nil || question.addresses != found
+            let isChanged = question.hasTrouble || question.addresses != found
             question.task = nil
             question.wasAsked = true
             question.pace.asked(at: now, jitter: .random(in: 0...1), isThrottled: isThrottled)
             question.addresses = found ?? question.addresses
-            guard let trouble else {
-                question.warning = nil
-                return isChanged
-            }
-            // The same warning is repeated once a minute.
-            if let last = question.warning, last.text == trouble, now < last.at + .seconds(60) { return false }
-            question.warning = (trouble, now)
-            return true
+            question.hasTrouble = trouble != nil
+            return trouble.map { self.warnings.isNew($0, of: item.name) } ?? isChanged
         }
         guard isNews else { return }
         if let trouble {

@@ -3,6 +3,7 @@ import Logging
 import Protocol
 import Registry
 import Synchronization
+import Threads
 import Units
 
 /// Makes the scheduled backups. It runs on every server. They agree through `BackupRecord` on who makes the next one.
@@ -20,7 +21,6 @@ public final class BackupScheduler: Sendable {
         /// The last backup that was looked for, and whether it is gone with the folder of its server.
         var sought: (name: String, isGone: Bool)?
         var task: Task<Void, Never>?
-        var warning: (text: String, at: Instant)?
     }
 
     let cluster: any ServerAPI
@@ -31,6 +31,7 @@ public final class BackupScheduler: Sendable {
     private let leads: @Sendable () -> Bool
     let isMember: @Sendable (_ server: String) -> Bool
     private let isOff: Bool
+    private let warnings: LogThrottle = .init()
     private let state: Mutex<State>
 
     /// - Parameters:
@@ -88,7 +89,9 @@ public final class BackupScheduler: Sendable {
             do {
                 if let wait = try await self.step() { pause = min(pause, max(wait, .milliseconds(10))) }
             } catch {
-                if !Task.isCancelled { self.warn("the servers can't agree on the next backup", reason: "\(error)") }
+                if !Task.isCancelled, self.warnings.isNew("\(error)") {
+                    self.logger.warning("the servers can't agree on the next backup", metadata: ["reason": "\(error)"])
+                }
             }
             if pause < .seconds(1) {
                 try? await Task.sleep(nanoseconds: pause.rawValue)
@@ -139,17 +142,6 @@ public final class BackupScheduler: Sendable {
         self.logger.notice(
             "the last backup is gone, so the next one is due now",
             metadata: ["name": "\(last.name)", "server": "\(last.server)"])
-    }
-
-    /// The same words are repeated every ten minutes at most.
-    private func warn(_ text: Logger.Message, reason: String) {
-        let now = SystemClock.now()
-        let isNews = self.state.withLock { state in
-            if let last = state.warning, last.text == reason, now.since(last.at) < .seconds(600) { return false }
-            state.warning = (reason, now)
-            return true
-        }
-        if isNews { self.logger.warning(text, metadata: ["reason": "\(reason)"]) }
     }
 
     // MARK: - The record

@@ -148,11 +148,12 @@ struct WatchTests {
 
     @Test func failuresAreWaitedForLongerEachTime() throws {
         var progress = WatchProgress(.nodes)
-        #expect(progress.fail() == .seconds(5) && progress.fail() == .seconds(10))
+        #expect((Nanoseconds.seconds(5) ... .seconds(7)).contains(progress.fail()))
+        #expect((Nanoseconds.seconds(10) ... .seconds(13)).contains(progress.fail()))
         for _ in 0..<100 { _ = progress.fail() }
-        #expect(progress.fail() == .seconds(180))
+        #expect((Nanoseconds.seconds(144) ... .seconds(180)).contains(progress.fail()))
         _ = try progress.handle(answer(1, "[]"))
-        #expect(progress.fail() == .seconds(5))
+        #expect(progress.fail() < .seconds(7))
     }
 
     @Test func theLoopAsksBehindTheIndexThatItHasSeen() async {

@@ -3,6 +3,7 @@ import AgentConfig
 import HTTPAPI
 import JSON
 import NIOCore
+import Threads
 import Units
 
 /// The state of a watch. It determines whether a response is new.
@@ -17,7 +18,7 @@ public struct WatchProgress: Sendable {
     private var seenEvents: [String]?
     /// This is much more than the 256 that the cluster keeps, because a backup brings older events back.
     private static let mostEvents: Int = 4096
-    private var failures: UInt64 = 0
+    private var failures: Int = 0
 
     /// - Parameter takesOldEvents: true to report events that exist when the watch begins.
     public init(_ kind: WatchDefinition.Kind, takesOldEvents: Bool = false) {
@@ -80,10 +81,10 @@ public struct WatchProgress: Sendable {
         return self.index == 0 ? nil : "index=\(self.index)"
     }
 
-    /// Returns the time until the next attempt. It grows by 5 s with each failure, up to 3 minutes.
+    /// Returns the time until the next attempt.
     public mutating func fail() -> Nanoseconds {
         self.failures += 1
-        return .seconds(min(5 * self.failures, 180))
+        return Backoff(from: .seconds(5), to: .seconds(144)).pause(after: self.failures)
     }
 
     private func result(_ answer: AgentReply) throws(WatchFailure) -> [UInt8] {
