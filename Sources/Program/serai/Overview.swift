@@ -20,6 +20,8 @@ public enum Overview {
         "validate": ["/etc/serai.d"],
         "members": ["-detailed"],
         "doctor": ["-format=json"],
+        "journal": ["-since 30m"],
+        "undo": ["84"],
         "kv put": ["app/colour blue", "app/settings @settings.json"],
         "kv get": ["app/colour", "-recurse app/"],
         "kv delete": ["app/colour"],
