@@ -51,7 +51,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
                 do throws(TransportError) {
                     outcome = RefusalWire.outcome(of: try await pool.call(request, to: server, timeout: remaining))
                 } catch {
-                    outcome = .refused(.lostLeadership, mayApply: !error.surelyNotSent)
+                    outcome = ProposeOutcome(error)
                 }
                 if let result = try attempts.judge(outcome) { return result }
             }
@@ -80,7 +80,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
                 return
             }
         }
-        if self.isStopping { throw .shuttingDown }
+        if self.isStopping { throw attempts.interruption }
         do throws(ClusterError) {
             try await attempts.pause(at: SystemClock.now())
         } catch .noLeader {
@@ -92,9 +92,9 @@ extension AgentLink: NodeAPI, RequestForwarder {
         _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds
     ) async throws(ClusterError) -> PeerHTTPResponse {
         let numbered = self.numbered(request, retry)
-        defer { self.end(numbered.ticket, mayRepeat: numbered.mayRepeat) }
+        defer { self.end(numbered.ticket, retry: numbered.retry) }
         let attempts = Attempts(now: SystemClock.now(), timeout: timeout)
-        return try Self.http(try await self.exchange(numbered.call, attempts, mayRepeat: numbered.mayRepeat))
+        return try Self.http(try await self.exchange(numbered.call, attempts, retry: numbered.retry))
     }
 
     /// The first attempt needs no task.
@@ -105,13 +105,13 @@ extension AgentLink: NodeAPI, RequestForwarder {
         let numbered = self.numbered(request, retry)
         let attempts = Attempts(now: SystemClock.now(), timeout: timeout)
         let finish: @Sendable (Result<PeerHTTPResponse, ClusterError>) -> Void = { result in
-            self.end(numbered.ticket, mayRepeat: numbered.mayRepeat)
+            self.end(numbered.ticket, retry: numbered.retry)
             completion(result)
         }
         let goOn: @Sendable (Result<PeerResponse, TransportError>?) -> Void = { first in
             inTask(finish) { () async throws(ClusterError) in
                 try Self.http(
-                    try await self.exchange(numbered.call, attempts, mayRepeat: numbered.mayRepeat, after: first))
+                    try await self.exchange(numbered.call, attempts, retry: numbered.retry, after: first))
             }
         }
         guard let (pool, server) = self.server(for: numbered.call),
@@ -126,25 +126,25 @@ extension AgentLink: NodeAPI, RequestForwarder {
             }
             goOn(result)
         }
-        if retry == .always { connection.writeIfManyWait() }
+        if retry == .read { connection.writeIfManyWait() }
     }
 
     private func numbered(
         _ request: PeerHTTPRequest, _ retry: ForwardRetry
-    ) -> (call: PeerRequest, ticket: RequestTracker.Ticket?, mayRepeat: Bool) {
+    ) -> (call: PeerRequest, ticket: RequestTracker.Ticket?, retry: ForwardRetry) {
         var call = PeerRequest()
         call.http = request
         // A client's own number stays unchanged, because the client may send the same request to another address.
-        if request.client != 0 { return (call, nil, true) }
+        if request.client != 0 { return (call, nil, .numbered) }
         let ticket = retry == .numbered ? self.requests.begin() : nil
         if let ticket { self.requests.stamp(&call.http, ticket) }
         if retry == .never { self.state.withLock { $0.singleAttempts += 1 } }
-        return (call, ticket, retry != .never)
+        return (call, ticket, retry)
     }
 
-    private func end(_ ticket: RequestTracker.Ticket?, mayRepeat: Bool) {
+    private func end(_ ticket: RequestTracker.Ticket?, retry: ForwardRetry) {
         if let ticket { self.requests.end(ticket) }
-        if !mayRepeat { self.state.withLock { $0.singleAttempts -= 1 } }
+        if retry == .never { self.state.withLock { $0.singleAttempts -= 1 } }
     }
 
     private static func http(_ response: PeerResponse) throws(ClusterError) -> PeerHTTPResponse {
@@ -164,24 +164,21 @@ extension AgentLink: NodeAPI, RequestForwarder {
         call.dns.client = .init(client)
         call.dns.settings = .init(settings)
         // Resolvers give up after a few seconds, so a later answer would be useless.
-        let response = try await self.exchange(call, timeout: .seconds(4), mayRepeat: true)
+        let response = try await self.exchange(call, timeout: .seconds(4))
         guard case .dns(let answer) = response.kind else {
             throw .refused(.failed, "the server's response can't be read")
         }
         return [UInt8](answer.packet)
     }
 
-    /// Sends a request to the server in use. If that server was certainly not reached, or if the request changes
-    /// nothing, tries another one. Otherwise a broken connection leaves the outcome unknown.
-    private func exchange(
-        _ request: PeerRequest, timeout: Nanoseconds, mayRepeat: Bool
-    ) async throws(ClusterError) -> PeerResponse {
-        try await self.exchange(request, Attempts(now: SystemClock.now(), timeout: timeout), mayRepeat: mayRepeat)
+    /// Sends a read to the server in use, and to the next one if that is lost.
+    private func exchange(_ request: PeerRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerResponse {
+        try await self.exchange(request, Attempts(now: SystemClock.now(), timeout: timeout), retry: .read)
     }
 
     /// - Parameter first: the outcome of an attempt that was already made.
     private func exchange(
-        _ request: PeerRequest, _ attempts: Attempts, mayRepeat: Bool,
+        _ request: PeerRequest, _ attempts: Attempts, retry: ForwardRetry,
         after first: Result<PeerResponse, TransportError>? = nil
     ) async throws(ClusterError) -> PeerResponse {
         var attempts = attempts
@@ -202,7 +199,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
             }
             switch outcome {
             case .failure(let error):
-                try attempts.judge(error, of: request, mayRepeat: mayRepeat, at: SystemClock.now(), text: "\(error)")
+                try attempts.judge(error, retry: retry, at: SystemClock.now(), text: "\(error)")
                 if case .timedOut = error, attempts.timeoutMeansBusy, SystemClock.now() >= attempts.end,
                     !self.serverInUse.isEmpty
                 {
@@ -299,7 +296,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
         var call = PeerRequest()
         let known: PeerNodeCatalog = self.state.withLock { $0.catalog }
         (call.nodeCatalog.node, call.nodeCatalog.digest) = (name, known.digest)
-        let response = try await self.exchange(call, timeout: .seconds(10), mayRepeat: true)
+        let response = try await self.exchange(call, timeout: .seconds(10))
         guard case .nodeCatalog(let answer) = response.kind else {
             throw .refused(.failed, "the server's response can't be read")
         }

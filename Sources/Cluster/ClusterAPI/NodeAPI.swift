@@ -124,8 +124,10 @@ public enum ForwardRetry: Sendable {
     case never
     /// The request adds exactly one command to the log. It gets a number, so the servers apply it only once.
     case numbered
-    /// A repetition does no harm.
+    /// A write whose repetition does no harm.
     case always
+    /// It is repeated, too. It changes nothing that its sender waits for, so its outcome is never unknown.
+    case read
 }
 
 /// Forwards whole requests to a server, of this datacenter or of another one.
@@ -161,7 +163,7 @@ extension RequestForwarder {
     /// Forwards one of the agent's own requests. Only reads are sent again.
     public func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse
     {
-        try await self.forward(request, retry: request.method == "GET" ? .always : .never, timeout: timeout)
+        try await self.forward(request, retry: request.method == "GET" ? .read : .never, timeout: timeout)
     }
 }
 

@@ -53,7 +53,7 @@ extension Contact: FarCatalog {
 
     func answer(_ question: PeerDNSRequest, token: String) async throws(ClusterError) -> [UInt8] {
         let request: PeerHTTPRequest = try Self.request(.dns, "", question, token: token)
-        return Array(try await FarCall(self).forward(request, retry: .always, timeout: .seconds(4)).body)
+        return Array(try await FarCall(self).forward(request, retry: .read, timeout: .seconds(4)).body)
     }
 
     /// Chooses the server for the views, and confirms them once a second. Runs until the contact is closed.

@@ -64,7 +64,7 @@ extension Contact: PrimaryLink {
         let request = PeerHTTPRequest(LinkMethod.ask.rawValue, service.rawValue, body: body)
         let response: PeerHTTPResponse
         do throws(ClusterError) {
-            response = try await FarCall(self).forward(request, retry: .always, timeout: timeout)
+            response = try await FarCall(self).forward(request, retry: .read, timeout: timeout)
         } catch {
             let cause: String = self.reach.best == nil ? self.reach.failure : ""
             throw .refused(

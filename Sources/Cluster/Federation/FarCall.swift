@@ -32,7 +32,7 @@ final class FarCall: HTTPForwarder {
             if tried.isSuperset(of: usable) { tried = [] }
             if let address = usable.first(where: { !tried.contains($0) }) {
                 tried.insert(address)
-                if let response = try await self.attempt(call, at: address, mayRepeat: retry != .never, &attempts) {
+                if let response = try await self.attempt(call, at: address, retry: retry, &attempts) {
                     self.holder.withLock { $0 = address }
                     return response
                 }
@@ -47,15 +47,14 @@ final class FarCall: HTTPForwarder {
 
     /// Nil if another attempt may help.
     private func attempt(
-        _ call: PeerRequest, at address: String, mayRepeat: Bool, _ attempts: inout Attempts
+        _ call: PeerRequest, at address: String, retry: ForwardRetry, _ attempts: inout Attempts
     ) async throws(ClusterError) -> PeerHTTPResponse? {
         let response: PeerResponse
         do throws(TransportError) {
             response = try await self.contact.pool.connection(to: address, for: .clients)
                 .call(call, timeout: .nanoseconds(attempts.deadline.since(SystemClock.now()).rawValue))
         } catch {
-            try attempts.judge(
-                error, of: call, mayRepeat: mayRepeat, at: SystemClock.now(), text: error.text(at: address))
+            try attempts.judge(error, retry: retry, at: SystemClock.now(), text: error.text(at: address))
             return nil
         }
         guard attempts.isFinal(response) else { return nil }

@@ -48,17 +48,17 @@ public struct Attempts: Sendable {
     }
 
     /// Call this when a forwarded request has got no response. It returns if another attempt may follow.
-    /// - Parameter mayRepeat: false if a second attempt could apply the request twice.
     public mutating func judge(
-        _ error: TransportError, of request: PeerRequest, mayRepeat: Bool, at now: Instant,
-        text: @autoclosure () -> String
+        _ error: TransportError, retry: ForwardRetry, at now: Instant, text: @autoclosure () -> String
     ) throws(ClusterError) {
         switch error {
-        case .cancelled: throw .shuttingDown
+        case .cancelled(let wasSent):
+            if wasSent, retry != .read { self.mayApply = true }
+            throw self.interruption
         case .overloaded where !self.mayApply: throw .overloaded(leaderOnly: false)
         case .requestTooLarge: throw .refused(.tooLarge, "\(error)")
         case _ where error.surelyNotSent: return
-        case _ where mayRepeat: self.wasLost(at: now, mayApply: request.http.isWrite)
+        case _ where retry != .never: self.wasLost(at: now, mayApply: retry != .read)
         default: throw .outcomeUnknown(text())
         }
     }
@@ -73,6 +73,11 @@ public struct Attempts: Sendable {
     /// True if a timeout at a server that still renews the lease shows only that it is busy. Without a leader, it would have said
     /// so after `holdTime`. A write that may have been applied is never reported as refused.
     public var timeoutMeansBusy: Bool { self.outlastsHold && !self.mayApply }
+
+    /// The error if the node stops, or the task is cancelled. A client repeats what is refused, so that must not have been applied.
+    public var interruption: ClusterError {
+        self.mayApply ? .outcomeUnknown("this node stops, and the write could not be confirmed") : .shuttingDown
+    }
 
     /// There is no attempt after this time.
     public var end: Instant { self.mayApply ? self.deadline : self.holdUntil }
@@ -92,17 +97,8 @@ public struct Attempts: Sendable {
         do {
             try await surroundings.pause(.milliseconds(min(50, 5 * self.pauses)))
         } catch {
-            throw .shuttingDown
+            throw self.interruption
         }
-    }
-}
-
-extension PeerHTTPRequest {
-    /// True if the sender must hear that the outcome is unknown. Nodes repeat their own calls anyway, so those count only if they
-    /// have a number.
-    fileprivate var isWrite: Bool {
-        self.sequence != 0
-            || ["PUT", "POST", "DELETE"].contains(self.method) && !self.target.hasPrefix("/v1/internal/")
     }
 }
 
@@ -110,4 +106,13 @@ public enum ProposeOutcome: Sendable {
     case applied(LogResult)
     /// `mayApply`: the write may be in the log. A retry must carry the same sequence number.
     case refused(RefusalReason, mayApply: Bool)
+
+    /// The outcome of a proposal that was forwarded, and has got no response.
+    public init(_ error: TransportError) {
+        switch error {
+        case .overloaded: self = .refused(.overloaded, mayApply: false)
+        case .requestTooLarge: self = .refused(.invalid("\(error)"), mayApply: false)
+        default: self = .refused(.lostLeadership, mayApply: !error.surelyNotSent)
+        }
+    }
 }

@@ -27,8 +27,8 @@ public struct RecoveryPlan: Sendable {
         return server.members.first { $0.id == server.leader }?.name ?? "another server"
     }
 
-    /// True if a server follows the leader of other members. One that has lost its log knows no members, but it may still get a
-    /// late heartbeat of this cluster's leader.
+    /// True if a server has a leader, and neither that leader nor one of its members belongs to this cluster. The leader counts
+    /// because a server that has lost its log knows no members.
     public var meetsAnotherCluster: Bool {
         let members: Set<UInt64> = Set(self.chosen.members.map(\.id))
         return !members.isEmpty

@@ -91,7 +91,7 @@ public struct OperatorRoutes {
             ),
             Route(
                 .post, "/v1/snapshot/preview", self.snapshots.preview, of: .operator, needs: .single(.write, .acl),
-                body: .stream, audit: .read, retry: .always),
+                body: .stream, audit: .read, retry: .read),
             Route(
                 .get, "/v1/operator/backups", self.snapshots.scheduled, of: .operator, needs: .single(.read, .operator)),
             Route(

@@ -19,7 +19,7 @@ public struct UndoRoutes: Sendable {
         [
             Route(
                 .post, "/v1/snapshot/plan", self.plan, of: .operator, needs: .single(.write, .acl), body: .stream,
-                audit: .read, retry: .always),
+                audit: .read, retry: .read),
             Route(
                 .get, "/v1/operator/journal/undo", UndoHandler(snapshot: self.snapshot).plan, of: .operator,
                 needs: .byContent),

@@ -100,7 +100,7 @@ extension DatacenterAPI {
             for name in self.names where only == nil || name == only {
                 guard let link = self.forwarder(to: name) else { continue }
                 group.addTask {
-                    let answer: PeerHTTPResponse? = try? await link.forward(question, retry: .always, timeout: timeout)
+                    let answer: PeerHTTPResponse? = try? await link.forward(question, retry: .read, timeout: timeout)
                     return (name, answer)
                 }
             }

@@ -8,23 +8,35 @@ import Units
 @Suite struct AttemptsTests {
     private func time(_ seconds: UInt64) -> Instant { .start + .seconds(seconds) }
 
-    @Test(
-        arguments: [
-            ("GET", "/v1/kv/a", 0, false), ("PUT", "/v1/kv/a", 7, true), ("POST", "/v1/acl/login", 0, true),
-            ("POST", "/v1/internal/acl/caller", 0, false), ("PUT", "/v1/internal/removals", 7, true),
-        ] as [(String, String, UInt64, Bool)])
-    func onlyAWriteThatWasSentMayHaveBeenApplied(method: String, target: String, number: UInt64, isWrite: Bool) throws {
-        var request = PeerRequest()
-        (request.http.method, request.http.target, request.http.sequence) = (method, target, number)
-        for sent in [false, true] {
-            var attempts = Attempts(now: self.time(0), timeout: .seconds(30))
-            try attempts.judge(.timedOut(sent: sent), of: request, mayRepeat: true, at: self.time(1), text: "")
-            #expect(attempts.mayApply == (sent && isWrite))
+    @Test(arguments: [ForwardRetry.never, .numbered, .always, .read], [false, true])
+    func onlyAWriteThatWasSentHasAnUnknownOutcome(retry: ForwardRetry, sent: Bool) async {
+        let errors: [TransportError] = [
+            .timedOut(sent: sent), .cancelled(sent: sent), .connectionLost(reason: "", sent: sent),
+        ]
+        for error in errors {
+            for stops in [false, true] {
+                var attempts = Attempts(now: self.time(0), timeout: .seconds(30))
+                do throws(ClusterError) {
+                    try attempts.judge(error, retry: retry, at: self.time(1), text: "lost")
+                    if stops { throw attempts.interruption }
+                    try await attempts.pause(at: self.time(30))
+                    Issue.record("the attempts go on after their deadline")
+                } catch .outcomeUnknown {
+                    #expect(sent && retry != .read)
+                } catch {
+                    #expect(!sent || retry == .read, "\(error)")
+                }
+            }
         }
-        var once = Attempts(now: self.time(0), timeout: .seconds(30))
-        #expect(throws: ClusterError.outcomeUnknown("lost")) {
-            try once.judge(.timedOut(sent: true), of: request, mayRepeat: false, at: self.time(1), text: "lost")
+    }
+
+    @Test func aProposalThatNeverLeftIsRefusedWithItsReason() {
+        var attempts = Attempts(now: self.time(0), timeout: .seconds(30))
+        #expect(throws: ClusterError.overloaded(leaderOnly: true)) {
+            try attempts.judge(ProposeOutcome(.overloaded("")))
         }
+        let tooLarge = TransportError.requestTooLarge(bytes: 2, limit: 1)
+        #expect(throws: ClusterError.refused(.invalid, "\(tooLarge)")) { try attempts.judge(ProposeOutcome(tooLarge)) }
     }
 
     @Test func whoFindsNoLeaderWaitsForOneSevenSecondsLong() async throws {

@@ -14,6 +14,12 @@ struct RouteFactsTests {
         #expect(route.retry == .never)
     }
 
+    @Test func aRouteThatIsRepeatedKnowsWhetherItWrites() {
+        for route in HTTPAPI.allRoutes where route.retry == .always || route.retry == .read {
+            #expect((route.retry == .always) == (route.audit == .change), "\(route.name)")
+        }
+    }
+
     @Test func onlyTheseWritesLeaveNoAuditLine() {
         let silent = HTTPAPI.allRoutes.filter { $0.method != .get && $0.audit != .change && $0.audit != .routine }
         #expect(
@@ -31,7 +37,7 @@ struct RouteFactsTests {
     }
 
     @Test(arguments: [
-        ("GET", "/v1/query", ForwardRetry.always), ("HEAD", "/v1/kv/a", .always), ("PUT", "/v1/kv/a", .numbered),
+        ("GET", "/v1/query", ForwardRetry.read), ("HEAD", "/v1/kv/a", .read), ("PUT", "/v1/kv/a", .numbered),
         ("PUT", "/v1/%6Bv/a", .numbered), ("PUT", "/v1/coordinate/update", .numbered), ("PUT", "/v1/config", .never),
         ("POST", "/v1/peering/token", .never),
     ])

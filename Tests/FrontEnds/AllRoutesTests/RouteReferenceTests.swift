@@ -206,7 +206,7 @@ private enum RouteReference {
 
     private static func retry(of route: Route, _ traits: Route.Traits) -> String {
         switch route.retry {
-        case .always: return "yes"
+        case .always, .read: return "yes"
         case .numbered: return traits.contains(.refusesIdempotencyKey) ? "no" : "with a key"
         case .never: return "no"
         }

@@ -62,7 +62,7 @@ extension NodeAPI {
             return exchange.open
         case .elsewhere(let forwarder):
             let request = PeerHTTPRequest("PUT", NodePath.removals.description, body: MeshWire.encode(reported))
-            let response: PeerHTTPResponse = try await forwarder.forward(request, retry: .always, timeout: timeout)
+            let response: PeerHTTPResponse = try await forwarder.forward(request, retry: .read, timeout: timeout)
             guard response.status == 200, let open = MeshWire.decode([RemovalOrder].self, response.body) else {
                 throw .refused(.unavailable, "the server has sent the status \(response.status), and no orders")
             }

@@ -145,8 +145,7 @@ public struct RequestRouter<Ports: RouterPorts>: Sendable {
         self.ports.forward(request, to: member, timeout: timeout) { result in
             switch result {
             case .success(let response): completion(RefusalWire.outcome(of: response))
-            case .failure(.overloaded): completion(.refused(.overloaded, mayApply: false))
-            case .failure(let error): completion(.refused(.lostLeadership, mayApply: !error.surelyNotSent))
+            case .failure(let error): completion(ProposeOutcome(error))
             }
         }
     }

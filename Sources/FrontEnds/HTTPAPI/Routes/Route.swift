@@ -122,7 +122,7 @@ public final class Route: Sendable {
     ///   - needs: the right that is checked before the handler runs.
     ///   - lists: what callers need to see the whole answer. Nil if the handler asks for it itself.
     ///   - retry: `.numbered` for a write of exactly one command. It then accepts `Idempotency-Key`, too. The default is
-    ///     `.always` for GET, and else `.never`.
+    ///     `.read` for GET, and else `.never`.
     ///   - stream: the rows that `?stream` follows. Nil to refuse `?stream`.
     ///   - view: returns the view from which a client agent can answer `?stale` itself. Nil if it can't.
     ///   - onLoop: answers quick requests, see `APIRequest.isQuick`.
@@ -142,7 +142,7 @@ public final class Route: Sendable {
         self.answeredBy = answeredBy
         self.body = body
         self.audit = audit ?? (method == .get ? .read : .change)
-        self.retry = retry ?? (method == .get ? .always : .never)
+        self.retry = retry ?? (method == .get ? .read : .never)
         self.stream = stream
         self.traits = traits
         self.view = view
