@@ -149,6 +149,11 @@ extension Mirror {
         if let earlier {
             let record: MigrationRecord? = self.cluster.currentView.flatMap { MigrationRecord(in: $0.registry) }
             let isSecondary: Bool = record?.federation?.isSecondary ?? false
+            if passed.values == nil {
+                self.logger.warning(
+                    "the finish can't compare the values of keys, so it misses direct writes to those that others write",
+                    metadata: ["reason": "too many writes, a very long key, or a server of an older version"])
+            }
             let changes: [String] = try await NIOThreadPool.singleton.runIfActive {
                 passed.others(from: earlier, to: now, isSecondary: isSecondary)
             }

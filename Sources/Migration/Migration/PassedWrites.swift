@@ -32,7 +32,7 @@ struct PassedWrites: Sendable, Codable {
         let subject: String = .init(
             decoding: request.path.dropFirst(4).prefix { $0 != UInt8(ascii: "/") }, as: UTF8.self)
         if subject == "kv" {
-            self.add(key: Array(request.rest), isTree: request.query.has("recurse"))
+            self.add(key: Array(request.rest), isTree: request.deletesTree)
             if request.method == .put {
                 self.values?.notePassed(Array(request.body.readableBytesView), of: Array(request.rest))
             }

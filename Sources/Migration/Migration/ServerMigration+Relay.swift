@@ -89,7 +89,7 @@ extension ServerMigration: Relay {
     // MARK: - Writes
 
     private func write(_ request: APIRequest, _ api: HTTPAPI) async throws(APIError) -> APIResponse? {
-        while try await self.record(after: [.draining, .copying], api) != nil {
+        while let earlier = try await self.record(after: [.draining, .copying], api) {
             guard request.number == nil else {
                 throw APIError(
                     400,
@@ -112,6 +112,8 @@ extension ServerMigration: Relay {
                     "Consul owns the config entries until the primary's serai migrate finish: read the index and write "
                         + "with ?dc=\(self.cluster.identity.datacenter)")
             }
+            // The pause waits only briefly for counted writes, so this read comes before the count.
+            await self.noteValue(before: request, earlier)
             // Count first: whoever begins the pause after the next read will wait for this write.
             self.state.withLock { $0.writesUnderWay += 1 }
             let answer: PeerHTTPResponse?
@@ -133,7 +135,6 @@ extension ServerMigration: Relay {
     private func pass(write request: APIRequest, _ record: MigrationRecord, _ api: HTTPAPI) async throws(APIError)
         -> PeerHTTPResponse
     {
-        await self.noteValue(before: request, record)
         self.note(record) { $0.add(request, nil) }
         request.notePassedOn()
         let answer: PeerHTTPResponse
@@ -142,7 +143,8 @@ extension ServerMigration: Relay {
                 request.relayedRoute?.pattern.description == "/v1/session/create"
                 ? try await self.createSession(request, record, api)
                 : try await self.send(
-                    request, request.target, body: request.body, record, api, timeout: api.settings.writeTimeout)
+                    request, request.forwardedTarget, body: request.body, record, api,
+                    timeout: api.settings.writeTimeout)
         } catch {
             throw APIError(
                 500, error.wasSent ? "outcome unknown: \(error)" : "\(error). It owns the data, so nothing was written")
@@ -171,14 +173,19 @@ extension ServerMigration: Relay {
 
     /// While a finish looks for clients that bypass Serai, a write must not cover their traces.
     private func noteValue(before request: APIRequest, _ record: MigrationRecord) async {
-        guard record.finish != nil, request.path.starts(with: "/v1/kv/".utf8), !request.query.has("recurse") else {
-            return
-        }
+        guard record.finish != nil, request.path.starts(with: "/v1/kv/".utf8), !request.rest.isEmpty,
+            !request.deletesTree
+        else { return }
         let target: String = "/v1/kv/" + PercentEncoding.of(bytes: request.rest, keeping: "/")
-        // The write itself reports a Consul that fails.
-        let found: PeerHTTPResponse? = try? await self.client(for: record).send("GET", target, timeout: .seconds(1))
-        guard let found, found.status == 200, let rows = try? found.json else { return }
-        self.note(record) { $0.add(rows, of: Array(request.rest)) }
+        do {
+            let found: PeerHTTPResponse = try await self.client(for: record).send("GET", target, timeout: .seconds(1))
+            if found.status == 404 { return }
+            guard found.status == 200 else { throw ConsulFailure("status \(found.status)") }
+            let rows: JSONValue = try found.json
+            self.note(record) { $0.add(rows, of: Array(request.rest)) }
+        } catch {
+            self.warn(cannot: "read a key before its write, so the finish may miss a direct writer", "\(error)")
+        }
     }
 
     /// A session belongs to the machine of its client, and Consul would take its own server for that.

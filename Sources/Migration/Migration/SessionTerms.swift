@@ -44,13 +44,18 @@ public struct SessionTerms: Codable {
     }
 
     /// Lets the sessions in a backup of the copy end again. Consul won't end them after a restore.
-    public static func release(in backup: inout Registry) {
+    /// - Returns: the ids of the sessions that don't have their own terms again.
+    public static func release(in backup: inout Registry) -> [String] {
         let documents: [Document] = backup.documents(self.kind).value
         let copied: Set<String> = Set(documents.map(\.name))
-        let sessions: [Session] = self.restoredSessions(in: backup).sessions.filter { copied.contains($0.id) }
-        for session in sessions { try? backup.load(.session(session)) }
+        let (all, unreadable): ([Session], [String]) = self.restoredSessions(in: backup)
+        let sessions: [Session] = all.filter { copied.contains($0.id) }
+        var refused: [String] = []
+        for session in sessions {
+            do { try backup.load(.session(session)) } catch { refused.append(session.id) }
+        }
         let removals: [LogCommand] = documents.map { DocumentStore.deleting(self.kind, $0.name) }
-        _ = backup.tryOut(self.ending(sessions, in: backup) + removals)
+        return backup.tryOut(self.ending(sessions, in: backup) + removals) ? unreadable + refused : copied.sorted()
     }
 
     /// Ends those of the restored sessions whose checks have failed.

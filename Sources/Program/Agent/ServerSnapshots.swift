@@ -75,7 +75,12 @@ struct ServerSnapshots: SnapshotAPI {
         case .serai(let pieces):
             let read = try await self.server.read(backup: Backup.bytes(of: pieces))
             var state: Registry = read.state
-            SessionTerms.release(in: &state)
+            let damaged: [String] = SessionTerms.release(in: &state)
+            if !damaged.isEmpty {
+                self.logger.warning(
+                    "the checks and lock delays of some sessions in the backup can't be read: destroy these after a restore",
+                    metadata: ["count": "\(damaged.count)", "first": "\(damaged.prefix(10).joined(separator: ","))"])
+            }
             return (ReadBackup(state: state, made: read.made), state.indexFloor)
         case .consul(let state):
             let target: Translation.Target = .init(

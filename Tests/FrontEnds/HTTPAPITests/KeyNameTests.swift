@@ -35,7 +35,9 @@ import Testing
         #expect(await api.get("/v1/kv/a/b?raw").body == "old")
     }
 
-    @Test(arguments: [("", true), ("=1", true), ("=true", true), ("=false", false), ("=False", false), ("=0", false)])
+    @Test(arguments: [
+        ("", true), ("=1", true), ("=true", true), ("=false", false), ("=F", false), ("=False", false), ("=0", false),
+    ])
     func aDeletionTakesTheValueOfRecurse(value: String, isTree: Bool) async {
         let api = await self.store("a", "a/b")
         #expect(await api.delete("/v1/kv/a?recurse\(value)").body == "true")

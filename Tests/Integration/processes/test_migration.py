@@ -124,6 +124,12 @@ def test_consul_decides_with_the_token_of_the_caller(cluster, consul):
         assert consul.servers[0].ask("/v1/kv/app/from?raw").text == node.name
         assert node.ask("/v1/kv/app/from?raw&stale").text == node.name
         assert node.ask("/v1/kv/other", "PUT", "x", token=consul.app).status == 403
+        for value, isLeft in (("false", True), ("0&dc=dc1", True), ("true", False)):
+            assert node.put("/v1/kv/app/from-here", "x", token=consul.app) is True
+            assert node.ask(f"/v1/kv/app/from?recurse={value}", "DELETE", token=consul.app).status == 200
+            assert consul.servers[0].ask("/v1/kv/app/from").status == 404
+            assert (consul.servers[0].ask("/v1/kv/app/from-here").status == 200) == isLeft
+        assert node.put("/v1/kv/app/from", node.name, token=consul.app) is True
         # These nodes were never in Consul's gossip, or are now.
         session = node.put("/v1/session/create", {"Name": "of " + node.name}, token=consul.app)["ID"]
         assert consul.servers[0].get(f"/v1/session/info/{session}")[0]["Node"] == node.name

@@ -13,6 +13,7 @@ struct CopyRecordTests {
         let delays: [Nanoseconds] = sessions.sorted { $0.id < $1.id }.map(\.lockDelay)
         #expect(unreadable == ["damaged"])
         #expect(delays == [.seconds(15), .seconds(15), .seconds(3)])
+        #expect(SessionTerms.release(in: &registry) == ["damaged"])
     }
 
     @Test func theSessionsOfARestoredCopyCanEndAndOthersStayAsTheyAre() throws {
@@ -23,7 +24,7 @@ struct CopyRecordTests {
         (terms.id, terms.nodeChecks) = ("failed", ["gone"])
         registry.load(try SessionTerms.document(of: terms))
         let own = registry.session("own").value
-        SessionTerms.release(in: &registry)
+        #expect(SessionTerms.release(in: &registry).isEmpty)
         #expect(registry.session("copied").value?.lockDelay == .seconds(3))
         #expect(registry.session("failed").value == nil)
         #expect(registry.session("own").value == own)

@@ -238,7 +238,7 @@ enum KVHandlers {
         try ReadOptions.check(request.query, api.settings)
         var delete = LogKVDelete()
         delete.key = .init(request.rest)
-        if self.deletesTree(request) {
+        if request.deletesTree {
             try self.refuseTogether(["recurse", "cas"], request.query)
             delete.mode = .deleteTree
         } else if request.rest.isEmpty {
@@ -253,16 +253,11 @@ enum KVHandlers {
         return command
     }
 
-    /// Consul ignores the value of `recurse`. But a client that writes `false` means a single key.
-    private static func deletesTree(_ request: APIRequest) -> Bool {
-        request.query.first("recurse").map { !["false", "0"].contains($0.asciiLowercased) } ?? false
-    }
-
     private static func delete(_ request: APIRequest, _ result: LogResult) -> APIResponse {
         guard case .ok(let done)? = result.kind else { return .bool(request, false) }
         let response = APIResponse.bool(request, done)
         // An undo needs the index.
-        return self.deletesTree(request) ? response.with("X-Serai-Index", String(result.index)) : response
+        return request.deletesTree ? response.with("X-Serai-Index", String(result.index)) : response
     }
 }
 

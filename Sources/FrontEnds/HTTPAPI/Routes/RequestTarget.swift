@@ -120,6 +120,12 @@ public struct Query: Sendable {
         self.parameters.compactMap { $0.name == name ? $0.value : nil }
     }
 
+    func without(_ name: String) -> Query {
+        var rest: Query = self
+        rest.parameters.removeAll { $0.name == name }
+        return rest
+    }
+
     /// Sorts the parameters by name and escapes them, like Go's `url.Values.Encode`.
     public var encoded: String {
         let sorted = self.parameters.enumerated().sorted { left, right in

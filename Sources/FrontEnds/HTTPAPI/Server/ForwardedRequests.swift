@@ -157,7 +157,7 @@ extension HTTPAPI {
     private func passedOn(_ request: APIRequest, body: ByteBuffer) -> PeerHTTPRequest {
         var peer = PeerHTTPRequest()
         peer.method = request.method.name
-        peer.target = request.target
+        peer.target = request.forwardedTarget
         peer.body = body.withUnsafeReadableBytes { Data(copying: $0) }
         peer.headers = [PeerHeader(ForwardedHeader.origin, self.cluster.identity.nodeName)]
         let token = self.usedToken(of: request)
