@@ -85,7 +85,12 @@ struct AgentServiceHandlers {
         if let problem = definition.validate() { throw APIError(400, problem) }
         if !request.isUnasked, definition.token.isEmpty { definition.token = request.token }
         let replace = ["", "true"].contains(request.query.first("replace-existing-checks") ?? "no")
-        let lost: [String] = await self.agent.checksLost(to: definition.writtenChecks)
+        var lost: [String] = await self.agent.checksLost(to: definition.writtenChecks)
+        if let id = await self.agent.state().serviceLost(to: definition) {
+            let short: String = .init(decoding: id.utf8.prefix(128), as: UTF8.self)
+            lost.append(
+                "a service and a sidecar have the id \(short), so one has replaced the other: give each its own id")
+        }
         let response: APIResponse = try await api.change(
             .putService(definition, replacesChecks: replace, configured: false), at: self.agent, request
         ) {

@@ -118,7 +118,8 @@ public final class HTTPAPI: Sendable {
         group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
         onRunning: @escaping @Sendable (UnixSocketPermissions.Failure?) async -> Void = { _ in }
     ) -> HTTPListener {
-        HTTPListener(api: self, address: .socket(path: socketPath), tls: tls, group: group) { _ in
+        let address: HTTPListener.Address = .socket(path: socketPath, startsPrivate: permissions.mode?.isEmpty == false)
+        return HTTPListener(api: self, address: address, tls: tls, group: group) { _ in
             do throws(UnixSocketPermissions.Failure) {
                 try await permissions.apply(to: socketPath)
                 await onRunning(nil)

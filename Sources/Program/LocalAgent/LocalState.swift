@@ -38,6 +38,13 @@ public struct LocalState: Sendable {
     public func service(_ id: String) -> LogService? { self.serviceRows.all[ByteKey(id)] }
     public func check(_ id: String) -> LogCheck? { self.checkRows.all[ByteKey(id)] }
 
+    /// The id of a plain service that the definition's sidecar would replace, or of a sidecar that the plain definition would.
+    public func serviceLost(to definition: ServiceDefinition) -> String? {
+        let id: String = definition.effectiveID
+        if definition.kind.isEmpty, self.service(id)?.kind == "connect-proxy" { return id }
+        return definition.sidecarID.flatMap { self.service($0)?.kind == "" ? $0 : nil }
+    }
+
     /// The services with this name, ordered by id.
     public func services(named name: String) -> [LogService] { self.serviceRows.rows(in: ByteKey(name)) }
 

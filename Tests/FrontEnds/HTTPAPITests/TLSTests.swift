@@ -169,6 +169,24 @@ import Units
         #expect(!FileManager.default.fileExists(atPath: path))
     }
 
+    /// An unknown user stops the change of permissions, so the file stays as it was created.
+    @Test func aSocketIsPrivateUntilItHasItsMode() async throws {
+        let folder = try Folder()
+        let path = folder.path("http.sock")
+        let bound = AsyncStream<UnixSocketPermissions.Failure?>.makeStream()
+        let listener = self.fixture.api.makeListener(
+            socketPath: path, permissions: UnixSocketPermissions(user: "no such user", mode: "0666")
+        ) { bound.continuation.yield($0) }
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask { try await listener.run() }
+            var iterator = bound.stream.makeAsyncIterator()
+            #expect(try #require(await iterator.next()) == .unknownUser("no such user"))
+            #expect(try FileManager.default.attributesOfItem(atPath: path)[.posixPermissions] as? Int == 0o600)
+            try await listener.shutdown()
+            try await group.waitForAll()
+        }
+    }
+
     @Test func permissionsThatMeanNothingAreTold() {
         func complaint(_ permissions: UnixSocketPermissions) -> UnixSocketPermissions.Failure? {
             do throws(UnixSocketPermissions.Failure) {

@@ -29,6 +29,15 @@ def test_a_registration_that_takes_the_check_of_another_service_is_told(cluster)
     eventually(lambda: "the service cart has lost its check health" in agent.log.read_text())
 
 
+def test_a_service_and_a_sidecar_with_one_id_are_told(cluster):
+    agent, token = cluster.agent(), cluster.token('service_prefix "" { policy = "write" }')
+    meshed, plain = {"Name": "till", "Port": 1, "Connect": {"SidecarService": {}}}, {"Name": "till-sidecar-proxy"}
+    bodies = (meshed, meshed, plain, plain, meshed, meshed)
+    warnings = [warning(agent, "/v1/agent/service/register", body, token=token) for body in bodies]
+    assert ["have the id till-sidecar-proxy" in text for text in warnings] == [False, False, True, False, True, False]
+    agent.put("/v1/agent/service/deregister/till", token=token)
+
+
 @pytest.mark.parametrize(
     ("path", "body", "named"),
     [

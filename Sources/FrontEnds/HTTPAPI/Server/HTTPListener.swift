@@ -34,7 +34,8 @@ public struct ConnectionLimits: Sendable {
 public final class HTTPListener: Sendable {
     enum Address: Sendable {
         case host(String, port: Int)
-        case socket(path: String)
+        /// - Parameter startsPrivate: true to create the file with the mode 0600, whatever the umask.
+        case socket(path: String, startsPrivate: Bool)
         /// A socket that listens already. The listener closes it.
         case inherited(Int32)
     }
@@ -65,7 +66,7 @@ public final class HTTPListener: Sendable {
     /// Binds the address and serves it. Throws when the address can't be bound. A Unix socket's file is removed at the
     /// end. Cancelling the task closes all connections immediately.
     public func run() async throws {
-        let socket: SocketFile? = if case .socket(let path) = self.address { SocketFile(path) } else { nil }
+        let socket: SocketFile? = if case .socket(let path, _) = self.address { SocketFile(path) } else { nil }
         defer { socket?.remove() }
         let channel = try await self.bind()
         socket?.remember()
@@ -127,13 +128,25 @@ public final class HTTPListener: Sendable {
         }
     }
 
+    /// Linux gives the file the mode that the socket has at `bind`, less the umask (`unix_bind_bsd`).
+    private func restrict(_ listener: any Channel) throws {
+        guard case .socket(_, startsPrivate: true) = self.address else { return }
+        try listener.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: CInt.self) {
+            if fchmod($0, 0o600) != 0 { throw IOError(errnoCode: errno, reason: "fchmod") }
+        }
+    }
+
     private func bind() async throws -> any Channel {
         let logger: Logger = self.pipeline.api.logger
         let bootstrap = ServerBootstrap(group: self.group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.maxMessagesPerRead, value: Self.acceptedAtOnce)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { FileReserve.clients.protect($0) { logger.warning("HTTP is \($0)") } }
+            .serverChannelInitializer { listener in
+                listener.eventLoop.makeCompletedFuture { try self.restrict(listener) }.flatMap {
+                    FileReserve.clients.protect(listener) { logger.warning("HTTP is \($0)") }
+                }
+            }
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -143,7 +156,7 @@ public final class HTTPListener: Sendable {
         switch self.address {
         case .host(let host, let port): return try await bootstrap.bind(host: host, port: port).get()
         case .inherited(let descriptor): return try await bootstrap.withBoundSocket(descriptor).get()
-        case .socket(let path):
+        case .socket(let path, _):
             return try await bootstrap.bind(unixDomainSocketPath: path, cleanupExistingSocketFile: true).get()
         }
     }

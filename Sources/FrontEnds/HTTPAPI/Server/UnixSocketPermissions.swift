@@ -41,7 +41,7 @@ public struct UnixSocketPermissions: Sendable, Equatable {
         _ = try self.bits()
     }
 
-    /// The socket already accepts connections before this call, with the permissions from the process's umask.
+    /// The socket already accepts connections before this call. If there is a `mode`, only its owner can connect until then.
     func apply(to path: String) async throws(Failure) {
         let result: Result<Void, Failure>
         do {

@@ -61,8 +61,7 @@ extension AgentCore {
         switch request {
         case .putService(let definition, _, _):
             let id = definition.effectiveID
-            let sidecars = definition.sidecar.map { $0.id.isEmpty ? id + SidecarDefaults.suffix : $0.id }
-            return ([id] + sidecars).map { RowKey.service($0) }
+            return [id, definition.sidecarID].compactMap { $0.map(RowKey.service) }
                 + definition.inlineChecks.map { RowKey.check($0.effectiveID) }
         case .putCheck(let definition, _): return [.check(definition.effectiveID)]
         case .maintainService(let id, _, _, _): return [.check(Maintenance.servicePrefix + id)]
@@ -107,7 +106,7 @@ extension AgentCore {
         let id = definition.effectiveID
         var changes = try self.registration(
             ofOne: definition, parent: "", replacesChecks: replacesChecks, configured: configured)
-        let sidecarID = definition.sidecar.first.map { $0.id.isEmpty ? id + SidecarDefaults.suffix : $0.id }
+        let sidecarID: String? = definition.sidecarID
         for old in self.rows.sidecars(of: id) where sidecarID != old.row.id {
             // A later registration over the API often does not mention the sidecar. Keep it.
             if definition.sidecar.isEmpty, !configured { continue }

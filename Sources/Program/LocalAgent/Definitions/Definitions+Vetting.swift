@@ -22,12 +22,11 @@ extension ServiceDefinition {
     /// - Throws: `invalid`.
     public func vet(_ settings: LocalAgentSettings) throws(LocalAgentError) {
         try self.vetAlone(settings)
-        guard let written = self.sidecar.first else { return }
+        guard let written = self.sidecar.first, let id = self.sidecarID else { return }
         // Only the running agent knows which ports of the range are free, so use the lowest one here.
         guard let port = written.port > 0 ? written.port : settings.sidecarPorts?.lowerBound else {
             throw SidecarDefaults.noPort
         }
-        let id = written.id.isEmpty ? self.effectiveID + SidecarDefaults.suffix : written.id
         let sidecar = try SidecarDefaults.fill(written, id: id, port: port, parent: self)
         if let text = sidecar.validate() { throw .invalid("Invalid SidecarService: \(text)") }
         try sidecar.vetAlone(settings)

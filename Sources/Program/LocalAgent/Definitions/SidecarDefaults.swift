@@ -4,6 +4,13 @@ import JSON
 import Registry
 import Units
 
+extension ServiceDefinition {
+    /// Nil without a sidecar.
+    var sidecarID: String? {
+        self.sidecar.first.map { $0.id.isEmpty ? self.effectiveID + SidecarDefaults.suffix : $0.id }
+    }
+}
+
 /// The values that a `SidecarService` block inherits from its service or gets by default (see Consul's documentation,
 /// "Deploy sidecar services").
 enum SidecarDefaults {
