@@ -16,7 +16,7 @@ from . import model
 from .deployment import Deployment
 from .guards import allows
 from .matching import normalized
-from .world import DENIED, INSTANCES, TCP_PORTS, UPSTREAMS, Call, Entries, Outcome, entry
+from .world import DENIED, INSTANCES, SIDECAR, TCP_PORTS, UPSTREAMS, Block, Call, Entries, Outcome, at, entry
 
 #: A way with this share is missed by so many calls once in 10^10 times.
 LARGE_SHARE, MOST_CALLS = 0.25, 80
@@ -129,11 +129,27 @@ def lasting(check: Check, real: Deployment, call: Call, seconds: float) -> Diffe
 # Changes
 
 
+def outbound_extensions(entries: Entries) -> list[Block]:
+    owners = (entry(entries, "proxy-defaults", "global"), entry(entries, "service-defaults", SIDECAR))
+    extensions = (one for owner in owners for one in at(owner, "EnvoyExtensions"))
+    return [one for one in extensions if "outbound" in one["Arguments"].values()]
+
+
 def known_refusals(before: Entries, after: Entries, call: Call) -> set[int]:
     """The statuses with which an allowed call may fail. Each needs a line in the manual."""
     # mesh-details.md: an open connection keeps its normalization.
     changes_mesh = entry(before, "mesh", "mesh") != entry(after, "mesh", "mesh")
-    return {421} if changes_mesh and ("//" in call.path or "%2F" in call.path) else set()
+    known = {421} if changes_mesh and ("//" in call.path or "%2F" in call.path) else set()
+    # known-limitations.md: a connection to an upstream has room for two new guards.
+    added = [one for one in outbound_extensions(after) if one not in outbound_extensions(before)]
+    if call.source == SIDECAR and len(added) > 2:
+        known.add(421)
+    # known-limitations.md: a terminating gateway can change a subset before its callers have left it.
+    old, new = (entry(entries, "service-resolver", "ext").get("Subsets", {}) for entries in (before, after))
+    reached = {arrival.instance for one in model.possible(before, call) for arrival in one.arrivals}
+    if "ext-1" in reached and any(new.get(name, subset) != subset for name, subset in old.items()):
+        known.add(503)
+    return known
 
 
 def broken_promise(call: Call, seen: Outcome, wanted: set[Outcome], known: set[int]) -> str:

@@ -152,7 +152,7 @@ def choose(entries: Entries, call: Call) -> Choice | None:
         if demand(listener, {}):
             break
     # Differs: two listeners for one host
-    serving.sort(key=lambda one: (one[2]["Name"], fitting.index(one[1])))
+    serving.sort(key=lambda one: (fitting.index(one[1]), one[2]["Name"]))
     patterns = sorted({own for own, _, _ in serving}, key=narrowness, reverse=True)
     nearest = [listener for own, listener, _ in serving if own == patterns[0]]
     for pattern in patterns:
