@@ -70,7 +70,7 @@ let modules: [Module] = [
     Module(path: "State/Raft", imports: ["Units"], products: [deque], testsCompute: true),
     Module(
         path: "State/Registry", imports: ["Units", "JSON", "APIModel", "PersistentMap", "Protocol"],
-        products: [protobuf], testProducts: [protobuf]),
+        products: [protobuf]),
     Module(path: "State/CatalogFilters", imports: ["Units", "JSON", "APIModel", "Filter", "Registry"], tested: false),
     Module(
         path: "Mesh/MeshPolicy",

@@ -96,13 +96,13 @@ class Attempt:
                 start_new_session=not self.test.is_runner,
             )
 
-    def finish(self, status: int, cpu: float, setting: Setting) -> None:
-        """Prints the result. `cpu` is the time of all its processes, in seconds."""
+    def finish(self, status: int, cpu: float, left: int, setting: Setting) -> None:
+        """Prints the result. `cpu` is the time of all its processes, in seconds. `left` attempts have not ended yet."""
         self.status, seconds = status, round(time.monotonic() - self.begun)
         if setting.only and status == NO_MATCH:
             self.status = None
         elif status == 0:
-            print(f"ok      {self.label} ({seconds} s, {cpu:.0f} s of CPU)", flush=True)
+            print(f"ok      {self.label} ({seconds} s, {cpu:.0f} s of CPU), {left} left", flush=True)
         if not self.status:
             shutil.rmtree(self.folder, ignore_errors=True)
             self.log.unlink()
@@ -124,8 +124,8 @@ def cpu_of_ended_tests() -> float:
     return times.children_user + times.children_system
 
 
-def side_by_side(attempts: list[Attempt], jobs: int, setting: Setting) -> None:
-    """Starts the attempts in this order, at most `jobs` at a time."""
+def side_by_side(attempts: list[Attempt], jobs: int, setting: Setting, later: int = 0) -> None:
+    """Starts the attempts in this order, at most `jobs` at a time. `later` more follow after them."""
     waiting, running = list(attempts), list[tuple[Attempt, subprocess.Popen[bytes]]]()
     try:
         while waiting or running:
@@ -141,7 +141,8 @@ def side_by_side(attempts: list[Attempt], jobs: int, setting: Setting) -> None:
                     status = process.wait()
                 if status is not None:
                     running.remove((attempt, process))
-                    attempt.finish(status, cpu_of_ended_tests() - before, setting)
+                    left = len(waiting) + len(running) + later
+                    attempt.finish(status, cpu_of_ended_tests() - before, left, setting)
     finally:
         # After an interrupt. A test ends completely with the first process of its namespace.
         for _, process in running:
@@ -152,8 +153,11 @@ def side_by_side(attempts: list[Attempt], jobs: int, setting: Setting) -> None:
 def perform(attempts: list[Attempt], setting: Setting) -> list[Attempt]:
     """The slowest start first. Returns those that failed."""
     attempts = sorted(attempts, key=lambda attempt: -attempt.test.takes)
-    side_by_side([attempt for attempt in attempts if not attempt.test.alone], setting.jobs, setting)
-    side_by_side([attempt for attempt in attempts if attempt.test.alone], 1, setting)
+    alone = [attempt for attempt in attempts if attempt.test.alone]
+    if len(attempts) > 1:
+        print(f"Running {len(attempts)} files, at most {setting.jobs} at a time. The slowest start first.", flush=True)
+    side_by_side([attempt for attempt in attempts if not attempt.test.alone], setting.jobs, setting, len(alone))
+    side_by_side(alone, 1, setting)
     return [attempt for attempt in attempts if attempt.status]
 
 
