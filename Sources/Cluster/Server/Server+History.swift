@@ -23,8 +23,16 @@ extension Server {
     }
 
     func noticeRestore() {
-        guard let index = self.currentView?.reading({ $0.restoreIndex }) else { return }
+        guard let view = self.currentView else { return }
+        let (index, start): (UInt64, UInt64) = view.reading {
+            ($0.restoreIndex, self.lastIndexAtStart.rawValue &+ $0.shownIndex &- $0.appliedIndex.rawValue)
+        }
         let observers: [@Sendable () -> Void] = self.restores.withLock { restores in
+            // A restore may come before the first look, and after the observers have read the state.
+            if restores.index == nil, index > start {
+                restores.index = index
+                return restores.observers
+            }
             let known: UInt64 = restores.index ?? index
             restores.index = max(known, index)
             guard index > known else { return [] }

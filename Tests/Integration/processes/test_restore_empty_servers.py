@@ -207,3 +207,24 @@ def test_only_servers_of_the_same_datacenter_join_and_no_member_stops(folder):
             eventually(lambda: agent.put("/v1/kv/a"))
         assert agent.put("/v1/kv/a?dc=us") is True
         eventually(lambda: "datacenter-differs" not in str(doctor.ask(agent)))
+
+
+def test_each_server_registers_again_after_a_restore_right_at_the_start(folder):
+    def have_registered():
+        ids = {one.get("/v1/agent/self")["Config"]["NodeID"] for one in cluster.servers}
+        return ids == {node["ID"] for node in server.get("/v1/catalog/nodes") if "serai-version" in node["Meta"]}
+
+    with Cluster(folder, OPEN.sized(servers=3)) as cluster:
+        cluster.expect("refus")
+        server, backup = cluster.servers[0], folder / "backup.snap"
+        server.serai("snapshot", "save", backup)
+        for _ in range(3):
+            for one in cluster.servers:
+                one.wipe()
+            for one in cluster.servers:
+                one.start(wait=False)
+            # The servers write their own rows first, and have not yet looked for a restore.
+            eventually(have_registered)
+            assert server.ask("/v1/snapshot", "PUT", backup.read_bytes()).ok
+            # The next periodic sync would come after a minute.
+            eventually(have_registered)
