@@ -154,12 +154,14 @@ def choose(entries: Entries, call: Call) -> Choice | None:
     # Differs: two listeners for one host
     serving.sort(key=lambda one: (fitting.index(one[1]), one[2]["Name"]))
     patterns = sorted({own for own, _, _ in serving}, key=narrowness, reverse=True)
-    nearest = [listener for own, listener, _ in serving if own == patterns[0]]
+    # The Gateway API isolates listeners, so wider hosts count only at the narrowest one.
+    named = (listener for own, listener, _ in serving if own == patterns[0])
+    nearest = max(named, key=lambda one: narrowness(one.get("Hostname") or "*"), default=None)
     for pattern in patterns:
         choices = [
             Choice(as_router(match), rule, demand(listener, rule))
             for own, listener, route in serving
-            if own == pattern and listener in nearest
+            if own == pattern and (own == patterns[0] or listener is nearest)
             for rule in at(route, "Rules")
             for match in rule.get("Matches") or [{}]
         ]

@@ -18,7 +18,7 @@ from .shrinking import shrink, shrink_call
 from .world import SIDECAR, Call, Entries
 
 #: The seeds of a run without variables. Most have shown a fault.
-USUAL_SEEDS: list[int] = [1, 2, 18, 21, 36, 38, 126, 138, 450, 460, 569, 570, 900014]
+USUAL_SEEDS: list[int] = [1, 2, 18, 21, 36, 38, 126, 138, 450, 460, 569, 570, 900014, 901031]
 CALLS, CHANGES = 60, 2
 #: How many seconds a change may take to arrive, and how many go into shrinking one failure.
 PATIENCE = float(os.environ.get("MODEL_PATIENCE", "10"))
