@@ -28,7 +28,8 @@ import Testing
     }
 
     /// Two disks go back to before the third server joined. That one has revoked the leader's only follower.
-    @Test(arguments: [101_000_132, 101_000_498] as [UInt64])
+    /// With the last seed, its own configuration has only two voters.
+    @Test(arguments: [101_000_132, 101_000_498, 160_002_497] as [UInt64])
     func aSuccessorRejoinsAQuorumThatNeedsARevokedFollower(seed: UInt64) {
         #expect(Simulation.run(seed: seed, level: 4).outcome == .pass)
     }

@@ -28,7 +28,7 @@ struct ReplacementFinder<Ports: MemberPorts>: RepeatedJob {
     }
 
     /// This server can't ask a follower that it has revoked, so the leader answers for it. Old images on other machines must not
-    /// take a real server with them. So that counts only if the leader's side has displaced a quorum of this server's own voters.
+    /// take a real server with them. So that counts only if the leader's side leaves this server's own voters no quorum.
     private func findLeader() async -> Survivor? {
         let survey: Survey = await self.server.surveyAll()
         if let leader = survey.leaderWithQuorum { return leader }
@@ -40,21 +40,21 @@ struct ReplacementFinder<Ports: MemberPorts>: RepeatedJob {
             }
             return member.address != self.server.ownAddress && self.server.hasRevoked(NodeID(member.id))
         }
-        guard self.displacesQuorum(side),
+        guard self.leavesNoQuorum(side),
             let following = await self.server.quorum(following: NodeID(leader.id), at: leader.place),
-            self.displacesQuorum(side.filter({ following.contains($0.id) })), self.server.leader == nil
+            self.leavesNoQuorum(side.filter({ following.contains($0.id) })), self.server.leader == nil
         else { return nil }
         return leader
     }
 
-    /// True if these servers have the names and addresses of a quorum of this server's voters.
-    private func displacesQuorum(_ servers: [Survivor.Peer]) -> Bool {
+    /// True if these servers have the names and addresses of at least half of this server's voters.
+    private func leavesNoQuorum(_ servers: [Survivor.Peer]) -> Bool {
         func isDisplaced(_ voter: Member) -> Bool {
             servers.contains { $0.name == voter.name && $0.address == voter.address }
         }
-        func hasQuorum(_ voters: [Member]) -> Bool { 2 * voters.count(where: isDisplaced) > voters.count }
+        func isBlocked(_ voters: [Member]) -> Bool { 2 * voters.count(where: isDisplaced) >= max(voters.count, 1) }
         let own: Configuration = self.server.currentConfiguration
-        return hasQuorum(own.voters) && hasQuorum(own.outgoing ?? own.voters)
+        return isBlocked(own.voters) && isBlocked(own.outgoing ?? own.voters)
     }
 
     /// The member that has this server's name and address in its place.
