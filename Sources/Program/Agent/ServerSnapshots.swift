@@ -77,9 +77,13 @@ struct ServerSnapshots: SnapshotAPI {
             var state: Registry = read.state
             let damaged: [String] = SessionTerms.release(in: &state)
             if !damaged.isEmpty {
+                // An id is enough to renew a session.
+                let names: [String] = damaged.prefix(10).compactMap { state.session($0).value }.map {
+                    "\($0.name.prefix(64))@\($0.node)"
+                }
                 self.logger.warning(
                     "the checks and lock delays of some sessions in the backup can't be read: destroy these after a restore",
-                    metadata: ["count": "\(damaged.count)", "first": "\(damaged.prefix(10).joined(separator: ","))"])
+                    metadata: ["count": "\(damaged.count)", "first": "\(names.joined(separator: ","))"])
             }
             return (ReadBackup(state: state, made: read.made), state.indexFloor)
         case .consul(let state):
