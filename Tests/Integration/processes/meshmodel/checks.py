@@ -14,7 +14,7 @@ from harness import Connection
 
 from . import model
 from .deployment import Deployment
-from .guards import allows
+from .guards import allows, is_script
 from .matching import normalized
 from .world import DENIED, INSTANCES, SIDECAR, TCP_PORTS, UPSTREAMS, Block, Call, Entries, Outcome, at, entry
 
@@ -129,10 +129,17 @@ def lasting(check: Check, real: Deployment, call: Call, seconds: float) -> Diffe
 # Changes
 
 
-def outbound_extensions(entries: Entries) -> list[Block]:
+def outbound_guards(entries: Entries) -> list[Block]:
     owners = (entry(entries, "proxy-defaults", "global"), entry(entries, "service-defaults", SIDECAR))
     extensions = (one for owner in owners for one in at(owner, "EnvoyExtensions"))
-    return [one for one in extensions if "outbound" in one["Arguments"].values()]
+    outbound = (one for one in extensions if "outbound" in one["Arguments"].values())
+    return [one for one in outbound if one.get("Required") or not is_script(one)]
+
+
+def empties_subset(before: Entries, after: Entries, service: str) -> bool:
+    old, new = (entry(entries, "service-resolver", service).get("Subsets", {}) for entries in (before, after))
+    kept = old.keys() & new.keys()
+    return any(model.healthy(before, service, name) and not model.healthy(after, service, name) for name in kept)
 
 
 def known_refusals(before: Entries, after: Entries, call: Call) -> set[int]:
@@ -141,13 +148,12 @@ def known_refusals(before: Entries, after: Entries, call: Call) -> set[int]:
     changes_mesh = entry(before, "mesh", "mesh") != entry(after, "mesh", "mesh")
     known = {421} if changes_mesh and ("//" in call.path or "%2F" in call.path) else set()
     # known-limitations.md: a connection to an upstream has room for two new guards.
-    added = [one for one in outbound_extensions(after) if one not in outbound_extensions(before)]
+    added = [one for one in outbound_guards(after) if one not in outbound_guards(before)]
     if call.source == SIDECAR and len(added) > 2:
         known.add(421)
     # known-limitations.md: a terminating gateway can change a subset before its callers have left it.
-    old, new = (entry(entries, "service-resolver", "ext").get("Subsets", {}) for entries in (before, after))
     reached = {arrival.instance for one in model.possible(before, call) for arrival in one.arrivals}
-    if "ext-1" in reached and any(new.get(name, subset) != subset for name, subset in old.items()):
+    if "ext-1" in reached and empties_subset(before, after, "ext"):
         known.add(503)
     return known
 
