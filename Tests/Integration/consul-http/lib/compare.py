@@ -239,7 +239,9 @@ def brief(value):
 
 
 def stable(value):
-    """A value, without a number that differs from run to run."""
+    """A value, without a number or a path that differs from run to run."""
+    if re.fullmatch(r"[\w-]+:/[^/].*", value):
+        return "a file"
     return "a number" if value.isdigit() and value != "0" else value
 
 
