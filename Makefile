@@ -140,7 +140,7 @@ test-arm64: needs-test build
 
 # `test-all`, and slower tests that rarely find anything.
 verify: test-all needs-chaos
-	@.ci/need protobuf-compiler
+	@.ci/need protobuf-compiler libprotobuf-dev
 	Tests/Integration/envoy-schemas/run
 	Tests/Integration/go-client/run
 	Tests/Integration/fuzzers/run --seconds 10
