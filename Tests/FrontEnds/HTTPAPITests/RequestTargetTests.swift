@@ -31,6 +31,23 @@ import Units
         #expect(query?.encoded == "=nameless&bare=&empty=&tag=a&tag=b&x=1+2%263")
     }
 
+    @Test func aForwardedQueryNamesTheSameDatacenter() throws {
+        let parameters = ["dc=", "dc=a", "datacenter=", "datacenter=b", "datacenter=c", "x"]
+        for first in parameters {
+            for second in parameters {
+                for third in parameters {
+                    let given = [first, second, third]
+                    let values = ["dc=", "datacenter="].compactMap { name in
+                        given.first { $0.hasPrefix(name) }.map { String($0.dropFirst(name.count)) }
+                    }
+                    let query = try #require(Query(given.joined(separator: "&")))
+                    #expect(query["dc"] == values.first { !$0.isEmpty } ?? "", "\(given)")
+                    #expect(Query(query.encoded)?.encoded == query.encoded, "\(given)")
+                }
+            }
+        }
+    }
+
     @Test func encodingAndDecodingAreInverse() {
         var dice = SeededGenerator(seed: 9)
         for _ in 0..<3000 {

@@ -71,11 +71,10 @@ public struct Query: Sendable {
             start = end + 1
         }
         // Consul takes this spelling too. Without it, a deletion for another datacenter would hit this one.
-        guard let alias = self.parameters.firstIndex(where: { $0.name == "datacenter" }), self["dc"].isEmpty else {
-            return
-        }
-        self.parameters[alias] = Parameter(name: "dc", value: self.parameters[alias].value)
-        self.parameters.removeAll { $0.name == "dc" && $0.value.isEmpty }
+        guard let alias = self.first("datacenter"), self["dc"].isEmpty else { return }
+        // No other value may stay, because a server parses a forwarded query again.
+        self.parameters.removeAll { $0.name == "dc" || $0.name == "datacenter" }
+        if !alias.isEmpty { self.parameters.append(Parameter(name: "dc", value: alias)) }
     }
 
     public init?(_ text: String) {
