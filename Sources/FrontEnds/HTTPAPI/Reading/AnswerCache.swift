@@ -239,7 +239,7 @@ extension HTTPAPI {
         var rows: ReadHeaders = mark
         rows.rowsHash = UInt64(truncatingIfNeeded: hasher.finalize())
         // The first byte hides the body from the fast path, which does not look at the permissions for keys.
-        let (key, outputs): ([UInt8], AnswerCache.Outputs) = ([.max - 2] + target, .init(version: 0, time: .start))
+        let (key, outputs): ([UInt8], AnswerCache.Outputs) = ([UInt8.max - 2] + target, .init(version: 0, time: .start))
         if let found = self.answerCache.body(key, index: 0, rowsHash: rows.rowsHash, outputs) {
             return APIResponse(cached: found.body, mark: mark)
         }
