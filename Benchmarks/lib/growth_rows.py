@@ -155,7 +155,7 @@ def catalog(server: Server, n: int) -> Iterator[Row]:
         return register(f"caller{k}", Service={"Service": "caller", "Kind": "connect-proxy", "Port": 1, "Proxy": proxy})
 
     def mixed(k: int) -> list[Body]:
-        return [*instance("crowd", "txn", f"txn{k}"), {"Check": {"Verb": "get", "Check": fail(30)}}]
+        return [*instance("crowd", "txn", f"txn{k}"), {"Check": {"Verb": "get", "Check": fail(50)}}]
 
     def retag(k: int) -> Body:
         return register("crowd", Service={"Service": "c9", "Tags": [f"{k}"]})
