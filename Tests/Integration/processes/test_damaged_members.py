@@ -1,4 +1,4 @@
-# takes: 170 s
+# takes: 250 s
 """Servers that are no members any more start again, and could be a quorum."""
 
 import shutil
@@ -61,6 +61,57 @@ def test_images_of_removed_servers_take_no_real_one_and_stop(cluster):
     (halted,) = eventually(lambda: [server for server in old if server.logged(OUTLIVED)])
     assert OUTLIVED in doctor.finds(halted, "node-refused", halted, only=True)["Summary"]
     eventually(lambda: cluster.agent().get("/v1/kv/side?raw") == 2)
+
+
+def shrink_to_two(cluster):
+    """Takes images of all servers but the first. That one gets a new id, and only the second stays with it."""
+    newer, other, *old = cluster.servers
+    for server in (other, *old):
+        take_image(server)
+    before = newer.get("/v1/agent/self")["Config"]["NodeID"]
+    newer.wipe()
+    newer.start()
+    eventually(
+        lambda: other.get("/v1/operator/raft/configuration")["Servers"],
+        lambda rows: len(rows) == len(cluster.servers) and all(row["Voter"] and row["ID"] != before for row in rows),
+    )
+    for server in old:
+        eventually(lambda server=server: server.serai("leave"))
+        eventually(lambda server=server: not server.is_running)
+    eventually(lambda: len(newer.voters()) == 2)
+    eventually(lambda: newer.put("/v1/kv/late", 2))
+    # The leader revokes a removed server within a second, and the commit index is written as often.
+    time.sleep(3)
+    other.kill()
+    return newer, other, old
+
+
+def test_one_of_two_voters_keeps_its_log_while_the_other_is_down(tmp_path):
+    with Cluster(tmp_path, PRODUCTION.sized(servers=5)) as cluster:
+        cluster.expect("was removed from the cluster", OUTLIVED)
+        newer, other, old = shrink_to_two(cluster)
+        for server in old:
+            go_back(server)
+        eventually(lambda: old[0].put("/v1/kv/late", 3))
+        # A server looks for its replacement every 5 s.
+        stays(lambda: not list(newer.data.glob("raft.left-*")), seconds=15)
+        other.start(wait=False)
+        assert eventually(lambda: newer.get("/v1/kv/late?raw&consistent")) == 2
+
+
+def test_one_of_two_voters_rejoins_when_the_other_has_gone_back(cluster):
+    cluster.expect("the leader lacks writes")
+    newer, other, (old,) = shrink_to_two(cluster)
+    newer.kill()
+    go_back(other)
+    go_back(old)
+    eventually(lambda: other.put("/v1/kv/side", 3))
+    if cluster.leader() is not other:
+        other.serai("operator", "raft", "transfer-leader", "-id", other.get("/v1/agent/self")["Config"]["NodeID"])
+    newer.start(wait=False)
+    assert eventually(lambda: newer.get("/v1/kv/side?raw&consistent"), seconds=90) == 3
+    assert "kvPut late" in (newer.data / "lost-writes.txt").read_text() and list(newer.data.glob("raft.left-*/raft.db"))
+    eventually(lambda: len(newer.voters()) == 3, seconds=90)
 
 
 def test_replaced_machines_take_no_real_server_and_stop(cluster):
