@@ -72,7 +72,7 @@ public struct Query: Sendable {
         }
         // Consul takes this spelling too. Without it, a deletion for another datacenter would hit this one.
         guard let alias = self.first("datacenter"), self["dc"].isEmpty else { return }
-        // No other value may stay, because a server parses a forwarded query again.
+        // No other value may stay, so that the query means the same when it is encoded and parsed again.
         self.parameters.removeAll { $0.name == "dc" || $0.name == "datacenter" }
         if !alias.isEmpty { self.parameters.append(Parameter(name: "dc", value: alias)) }
     }
