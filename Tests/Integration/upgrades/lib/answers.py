@@ -123,6 +123,8 @@ def restored(answers: Iterable[Kept]) -> Iterator[Kept]:
 
 #: Elections, each entry of the log and each moment change them.
 MOVING = {"Leader", "LastIndex", "LastContact"}
+#: A check adds this to its output when it has tried a sidecar that does not run.
+NO_SIDECAR = "\nThe service did not respond through its sidecar"
 
 
 def differences(was: object, found: object, place: str = "") -> Iterator[str]:
@@ -130,6 +132,8 @@ def differences(was: object, found: object, place: str = "") -> Iterator[str]:
     An empty list may have been `null`."""
     if was is None and found == []:
         return
+    if place.endswith(".Output") and isinstance(was, str) and isinstance(found, str):
+        was, found = was.partition(NO_SIDECAR)[0], found.partition(NO_SIDECAR)[0]
     if isinstance(was, dict) and isinstance(found, dict):
         for name, value in was.items():
             # Which of several failing checks an alias names depends on which it saw first.

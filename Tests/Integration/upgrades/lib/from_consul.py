@@ -28,6 +28,8 @@ def write_all(cluster: StoredCluster, consul: ConsulCluster, archive: str) -> No
     eventually(lambda: machine.get("/v1/health/service/web"))
     if archive == "imported":
         cluster.serai("snapshot", "restore", consul.backup())
+        # The leader registers the service `consul` again. That write must come before the answers are recorded.
+        eventually(lambda: server.name in [row["Node"] for row in server.get("/v1/catalog/service/consul")])
     else:
         consul.start_migration()
     outside = {"Node": "outside", "Address": "192.0.2.1", "NodeMeta": {"consul-network-segment": ""}}

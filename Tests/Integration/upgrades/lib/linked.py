@@ -3,6 +3,7 @@
 import json
 import pathlib
 import sys
+import time
 import uuid
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -58,6 +59,8 @@ def configure(cluster: StoredCluster, name: str) -> StoredCluster:
     cluster.servers[0].config["auto_encrypt"] = {"allow_tls": True}
     # The default of ten years would hide the imports later.
     cluster.servers[0].config["dns_config"] = {"max_stale": "200000h"}
+    # The journal would have the large policies in encrypted form, which no archive can compress.
+    cluster.servers[0].config["journal_value_bytes"] = 0
     if name == "secondary":
         cluster.agent().config["auto_encrypt"] = {"use_mesh_ca": True}
         cluster.agent().config["ports"]["grpc_tls"] = 21503
@@ -88,6 +91,7 @@ def write_all(primary: StoredCluster, secondary: StoredCluster, peer: StoredClus
     second.post("/v1/peering/establish", {**other, **third.post("/v1/peering/token", other)})
     unused = third.post("/v1/peering/token", {"PeerName": "pending"})
     (peer.keys / "pending.token").write_text(unused["PeeringToken"])
+    revoke_and_delete(first, second, third)
     for cluster in (primary, secondary, peer):
         write_own(cluster)
     # The server responds with 403. So this check passes only if it has both fields.
@@ -97,6 +101,21 @@ def write_all(primary: StoredCluster, secondary: StoredCluster, peer: StoredClus
     make_snapshot(third)
     try_links(primary, secondary, peer)
     remove_in_absence(first, primary.agent())
+
+
+def revoke_and_delete(primary: Node, secondary: Node, peer: Node) -> None:
+    """Both datacenters keep a record of the token, and the peer one of the peering."""
+    path = "/v1/acl/token/" + primary.put("/v1/acl/token", {"Description": "revoked"})["AccessorID"]
+    eventually(lambda: secondary.get(path))
+    # A token that ends within half a second leaves no record.
+    time.sleep(1)
+    primary.delete(path)
+    former = {"PeerName": "former"}
+    primary.post("/v1/peering/establish", {**former, **peer.post("/v1/peering/token", former)})
+    eventually(lambda: peer.get("/v1/peering/former")["State"] == "ACTIVE")
+    peer.delete("/v1/peering/former")
+    eventually(lambda: primary.get("/v1/peering/former")["State"] == "TERMINATED", seconds=60)
+    primary.delete("/v1/peering/former")
 
 
 def set_root(server: Node, algorithm: str, option: str) -> None:
