@@ -44,11 +44,12 @@ needs-core: needs-test
 needs-due needs-all: needs-%: needs-test
 	@$(PROCESSES) --fetch --$* >/dev/null
 
-needs-bench: needs-build
-	@.ci/need curl strace wrk iperf3 openssl python3 python3-venv
+# Benchmarks and chaos runs start their clusters with the tests' harness, so they need its programs.
+needs-bench: needs-test
+	@.ci/need strace wrk iperf3
 
-needs-chaos: needs-build
-	@.ci/need python3 nftables iproute2 util-linux e2fsprogs gcc libc6-dev
+needs-chaos: needs-test
+	@.ci/need e2fsprogs
 
 build: needs-build
 	$(SWIFT) build -c release --product serai
