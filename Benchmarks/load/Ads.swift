@@ -53,7 +53,7 @@ struct Ads: AsyncParsableCommand {
                 group.addTask { try await proxy.run() }
             }
             defer { group.cancelAll() }
-            try await self.wait("have endpoints") { board.ready == self.streams }
+            try await self.wait("have endpoints") { board.ready }
             let steady = self.pid.map(ProcessUse.init)
             let traffic = board.traffic
             let changes = try await self.change(board, from: 30_000) { try await self.move(to: $0, client) }
@@ -84,7 +84,7 @@ struct Ads: AsyncParsableCommand {
             board.expect(number)
             let begun = ContinuousClock.now
             try await make(number)
-            try await self.wait("have accepted change \(number)") { board.times.count == self.streams }
+            try await self.wait("have accepted change \(number)") { board.changed }
             let times = board.times.map { $0 - begun }.sorted()
             changes.first.append(times[0])
             changes.last.append(times[times.count - 1])
@@ -98,11 +98,11 @@ struct Ads: AsyncParsableCommand {
         return after - before
     }
 
-    private func wait(_ what: String, _ isDone: () -> Bool) async throws {
+    private func wait(_ what: String, _ count: () -> Int) async throws {
         let end = ContinuousClock.now + .seconds(self.timeout)
-        while !isDone() {
+        while count() < self.streams {
             if ContinuousClock.now > end {
-                throw AdsFailure("not all of \(self.streams) streams \(what) after \(self.timeout) s")
+                throw AdsFailure("only \(count()) of \(self.streams) streams \(what) after \(self.timeout) s")
             }
             try await Task.sleep(for: .milliseconds(1))
         }

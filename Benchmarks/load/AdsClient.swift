@@ -73,21 +73,21 @@ struct AdsClient: Sendable {
         return nil
     }
 
+    /// The resource of ads-api. The same response can have those of the other upstream.
+    private func measured(in response: EnvoyDeltaDiscoveryResponse) -> EnvoyResource? {
+        response.resources.first { $0.name.hasPrefix("ads-api") }
+    }
+
     /// The number that a route writes into paths, such as 40001 for `/40001`. Nil for other resource types, and without such a route.
     private func path(in response: EnvoyDeltaDiscoveryResponse) throws -> Int? {
-        guard response.typeURL == Self.routes else { return nil }
-        for resource in response.resources {
-            let routes = try EnvoyRouteConfiguration(serializedBytes: resource.resource.value).virtualHosts.flatMap(
-                \.routes)
-            let numbers = routes.compactMap { Int($0.route.prefixRewrite.dropFirst()) }
-            if let number = numbers.first { return number }
-        }
-        return nil
+        guard response.typeURL == Self.routes, let resource = self.measured(in: response) else { return nil }
+        let configuration: EnvoyRouteConfiguration = try .init(serializedBytes: resource.resource.value)
+        return configuration.virtualHosts.flatMap(\.routes).compactMap { Int($0.route.prefixRewrite.dropFirst()) }.first
     }
 
     /// Returns the port of the last endpoint. Nil for other resource types, and when there is no endpoint.
     private func port(in response: EnvoyDeltaDiscoveryResponse) throws -> Int? {
-        guard response.typeURL == Self.endpoints, let resource = response.resources.last else { return nil }
+        guard response.typeURL == Self.endpoints, let resource = self.measured(in: response) else { return nil }
         let assignment = try EnvoyClusterLoadAssignment(serializedBytes: resource.resource.value)
         let endpoint = assignment.endpoints.last?.lbEndpoints.last?.endpoint.address.socketAddress.portValue
         return endpoint.map(Int.init)
@@ -99,10 +99,10 @@ final class AdsBoard: Sendable {
     enum Step: Hashable { case listeners }
 
     private struct State {
-        var times: [ContinuousClock.Instant] = []
+        var times: [String: ContinuousClock.Instant] = [:]
         var waited: Int?
         var steps: Set<String> = []
-        var latest: [String: Int] = [:]
+        var ready: Set<String> = []
         var bytes = 0
         var messages = 0
     }
@@ -124,7 +124,8 @@ final class AdsBoard: Sendable {
     func accepted(_ port: Int, by proxy: String) {
         let now = ContinuousClock.now
         self.state.withLock { state in
-            if state.latest.updateValue(port, forKey: proxy) != port, state.waited == port { state.times.append(now) }
+            state.ready.insert(proxy)
+            if state.waited == port, state.times[proxy] == nil { state.times[proxy] = now }
         }
     }
 
@@ -132,11 +133,12 @@ final class AdsBoard: Sendable {
     func expect(_ port: Int) {
         self.state.withLock { state in
             state.waited = port
-            state.times = []
+            state.times = [:]
         }
     }
 
-    var times: [ContinuousClock.Instant] { self.state.withLock { $0.times } }
-    var ready: Int { self.state.withLock { $0.latest.count } }
+    var times: [ContinuousClock.Instant] { self.state.withLock { Array($0.times.values) } }
+    var changed: Int { self.state.withLock { $0.times.count } }
+    var ready: Int { self.state.withLock { $0.ready.count } }
     var traffic: (bytes: Int, messages: Int) { self.state.withLock { ($0.bytes, $0.messages) } }
 }
