@@ -23,6 +23,7 @@
     datacenters = true     # the cluster is dc2, and clients also reach it through dc1; no drills: see datacenters.py
     peering = true         # the cluster has a peer, and both export services; no drills: see peers.py
     previous = true        # the cluster starts with the released version
+    alone = true           # needs an idle machine, so chaos/matrix runs nothing beside it
     expected_log = ["…"]   # regular expressions for errors in the log that this scenario causes
 
     [shares]               # how many clients run each workload, if not the default
@@ -50,7 +51,7 @@ KNOWN = {
     "about": str, "servers": int, "agents": int, "seconds": int, "clients": int, "pause": (int, float), "disk": int,
     "watch_disk": bool, "slow_sync": bool, "proxy": bool, "clock": bool, "preload": int, "races": int, "expected_log": list,
     "no_failures": bool, "mesh": bool, "envoy": bool, "health": bool, "access": bool, "views": bool, "datacenters": bool,
-    "peering": bool,
+    "peering": bool, "alone": bool,
     "previous": bool, "deploy": bool, "shares": dict, "config": dict, "floors": dict, "fault": list, "drill": list,
 }
 FLOORS = {"operations": 50, "elections": 0, "snapshots": 0, "faults": 1}
@@ -69,6 +70,7 @@ class Scenario:
             if not isinstance(value, KNOWN[key]):
                 raise Mistake(f"{name}: {key} must be {KNOWN[key]}, not {value!r}")
         self.about = data.get("about", "")
+        self.is_alone: bool = data.get("alone", False)
         self.servers, self.agents = data.get("servers", 3), data.get("agents", 1)
         self.seconds, self.clients = data.get("seconds", 60), data.get("clients", 16)
         self.pause, self.disk = data.get("pause", 0.02), data.get("disk")
