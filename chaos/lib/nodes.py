@@ -19,6 +19,7 @@ import powercut
 from network import run
 
 HTTP, RPC = 8500, 8300
+Address = tuple[str, int]
 
 
 def ask(address, path, method="GET", body=None, timeout=5, token="", headers=None):
@@ -37,6 +38,20 @@ def _replace(path, text):
     draft = path.with_name(path.name + ".new")
     draft.write_text(text)
     os.replace(draft, path)
+
+
+def connections(process: int | str | None) -> set[tuple[Address, Address]]:
+    """The local and the remote end of each established connection in the network of a process. Empty if it has ended."""
+    def address(text: str) -> Address:
+        host, port = text.split(":")
+        return socket.inet_ntoa(int(host, 16).to_bytes(4, sys.byteorder)), int(port, 16)
+
+    try:
+        rows: list[list[str]] = [row.split() for row in pathlib.Path(f"/proc/{process}/net/tcp").read_text().splitlines()]
+    except OSError:
+        return set()
+    established: str = "01"
+    return {(address(row[1]), address(row[2])) for row in rows if row[3] == established}
 
 
 class Node:
@@ -275,10 +290,19 @@ class Node:
     def client_connections(self) -> int:
         """The HTTP connections that the test's clients hold open. Clients move between nodes at random. This counts their
         ends, so a connection that only the node keeps open still shows as a leak."""
-        remote = f"{int.from_bytes(socket.inet_aton(self.address), sys.byteorder):08X}:{8500:04X}"
-        rows = pathlib.Path("/proc/self/net/tcp").read_text().splitlines()
-        established = "01"
-        return sum(row.split()[2:4] == [remote, established] for row in rows)
+        return sum(remote == (self.address, HTTP) for _, remote in connections("self"))
+
+    def node_connections(self) -> int:
+        """The connections that a node opens to a server on demand, so their number follows the leader and the agents' choice.
+        Each node may have two to each server. A further one, or one that the other end has closed, shows as a leak."""
+        own: set[tuple[Address, Address]] = connections(self.pid)
+        count: int = 0
+        for other in self.cluster.nodes.values():
+            if other is not self:
+                shared = own & {(remote, local) for local, remote in connections(other.pid)}
+                count += min(2, sum(local[1] == RPC for local, _ in shared))
+                count += min(2, sum(remote[1] == RPC for _, remote in shared))
+        return count
 
     def resources(self):
         """Returns the number of open file descriptors, threads and resident KiB of the process. None if it does not run.
@@ -289,7 +313,7 @@ class Node:
             descriptors = len(os.listdir(f"/proc/{pid}/fd"))
             return {
                 "descriptors": descriptors,
-                "descriptors without a client": descriptors - self.client_connections(),
+                "descriptors without a peer": descriptors - self.client_connections() - self.node_connections(),
                 "threads": int(status.split("Threads:")[1].split()[0]),
                 "memory": int(status.split("RssAnon:")[1].split()[0]),
             }

@@ -534,7 +534,7 @@ class Run:
                 self.complain(f"{node.name}: memory grew from {calm['memory']} to {now['memory']} KiB in {QUIET / 2:.0f} s")
             if not now or not then or node.starts != starts:
                 continue  # after a restart, there is nothing to compare with
-            for what in ("descriptors without a client", "threads"):
+            for what in ("descriptors without a peer", "threads"):
                 if now[what] > then[what] * STEADY_GROWTH + 4:
                     self.complain(f"{node.name}: {what} grew from {then[what]} to {now[what]}")
             growth = now["memory"] - then["memory"]
