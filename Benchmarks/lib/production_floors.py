@@ -1,7 +1,8 @@
 """The targets of `Benchmarks/production routes`, as ratios to Consul's throughput.
 
-A route's floor lies 1.2 to 1.5 times below its worst ratio in whole runs. One route varies by up to a third between
-runs, and the median of all routes by a twentieth. So the median shows small losses that all routes share.
+A route's floor lies about 1.2 to 1.5 times below its worst ratio in whole runs, and never above the goal. One route
+varies by up to a third between runs, and the median of all routes by a twentieth. So the median shows small losses that
+all routes share.
 """
 
 from .targets import Target, at_least
