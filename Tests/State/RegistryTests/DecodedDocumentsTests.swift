@@ -31,6 +31,8 @@ import Testing
 
     /// The cache has room for 277 of the 300.
     @Test func aListBeyondTheLimitIsMostlyKept() {
+        // Earlier tests of this process may have filled the cache.
+        for _ in 0..<2 { DecodedDocuments.removeUnused() }
         let body: [UInt8] = Array(repeating: 0, count: 10_000)
         var decodings: Int = 0
         for number in 0..<3_000 {
