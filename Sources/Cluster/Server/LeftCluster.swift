@@ -12,7 +12,7 @@ public struct LeftCluster: Sendable {
     private var obsolete: [String] = []
 
     /// The file that marks such a log. It has the cluster's id.
-    static let completed: String = "left"
+    public static let completed: String = "left"
 
     static func content(cluster: String, addresses: [String]) -> [UInt8] {
         Array(([cluster] + addresses).joined(separator: "\n").utf8)

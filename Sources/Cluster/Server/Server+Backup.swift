@@ -85,9 +85,15 @@ extension Server {
     /// Writes the state as a snapshot file. With `stale`, uses this server's own state without asking the leader.
     /// - Parameter thread: does the work; nil for the thread of the server's other files.
     public func backup(stale: Bool, on thread: BlockingThread? = nil) async throws(ClusterError) -> Backup {
-        let thread = thread ?? self.files
         let view = try await self.view(stale ? .stale : .consistent, timeout: .seconds(10))
-        let registry = view.registry
+        return try await self.backup(of: view.registry, made: SystemClock.wallTime(), on: thread)
+    }
+
+    /// - Parameter made: the time of the state, in nanoseconds since 1970.
+    public func backup(
+        of registry: Registry, made: UInt64?, on thread: BlockingThread? = nil
+    ) async throws(ClusterError) -> Backup {
+        let thread = thread ?? self.files
         let configuration = self.loop.published.withLock { $0.configuration }
         let directory = self.newScratchDirectory()
         do {
@@ -97,7 +103,7 @@ extension Server {
                 let meta = try store.write(
                     registry, index: registry.appliedIndex, term: registry.appliedTerm, configuration: configuration,
                     configurationIndex: registry.appliedIndex, chain: [UInt8](repeating: 0, count: 16),
-                    made: SystemClock.wallTime())
+                    made: made)
                 return try BackupFile(path: store.path(of: meta))
             }
             return Backup(of: registry, file: file, thread: thread)

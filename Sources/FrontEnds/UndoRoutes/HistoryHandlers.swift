@@ -3,14 +3,13 @@ import ClusterAPI
 import HTTPAPI
 import JSON
 import OperatorRoutes
-import Protocol
 import Registry
 import Undo
 import Units
 
 /// `/v1/operator/journal/history`: the earlier versions of records.
 enum HistoryHandlers {
-    private static let path: String = "/v1/operator/journal/history"
+    static let path: String = "/v1/operator/journal/history"
     private static let limitMax: UInt64 = 1000
     /// Of the versions in one response.
     private static let bytesMax: Int = 4 << 20
@@ -86,47 +85,5 @@ enum HistoryHandlers {
 
     private static func version(_ version: KeyVersion) -> RecordHistory.Version {
         RecordHistory.Version(Size: version.size, Flags: version.flags, Value: version.value.map { Base64.encode($0) })
-    }
-
-    /// Each server erases the old values when it applies the order. The response is `false` if no record has matched.
-    static func erase(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        try Planning.refuseOthers(than: ["of", "key"], request)
-        let selectors: [RecordSelector] = try Planning.selectors("of", request, areNeeded: true)
-        // Nobody may take from others the means to undo what they alone may write.
-        for selector in selectors {
-            let scope: AccessQuestion.Scope = selector.isPrefix ? .beneath(selector.name) : .named(selector.name)
-            try request.require(selector.kind == .key ? AccessQuestion(.write, .key, scope) : .write(.acl))
-        }
-        var query = VersionQuery()
-        (query.selectors, query.limit) = (selectors, 1)
-        _ = try await api.view(.default)
-        let found: VersionList = try await JournalReading.versions(query, api, request)
-        // Other servers may have more.
-        let hasMatched: Bool = !found.changes.isEmpty || [.unseen, .off].contains(found.loss?.cause)
-        let order: Document = Erasure(selectors).document(id: randomUUID(api.surroundings))
-        _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
-            try await documents.put(order, newestKept: 1)
-        }
-        _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
-            try await documents.delete(order.kind, order.name)
-        }
-        // Each server reads after the order. Older versions don't know the route.
-        let question: PeerHTTPRequest = api.question(
-            "\(Self.path)?\(OldValues.query(of: request))\(OldValues.parameter)=loss", for: request)
-        let others: [OtherServer] = await (try api.server).askOthers(question, timeout: .seconds(5))
-        let silent: [String] = others.filter { $0.answer == nil }.map(\.name)
-        var warnings: [String] = []
-        if !silent.isEmpty {
-            warnings.append(
-                "no confirmation from \(silent.joined(separator: ", ")). A server that is away erases the values when it returns. "
-                    + "One of an older version keeps them for an hour")
-        }
-        if !api.cluster.otherDatacenters.isEmpty,
-            selectors.contains(where: { [.config, .policy, .role].contains($0.kind) })
-        {
-            warnings.append("linked datacenters have old values of their own: erase those with -datacenter")
-        }
-        let response: APIResponse = .bool(request, hasMatched)
-        return warnings.isEmpty ? response : response.warning(warnings.joined(separator: "; "))
     }
 }

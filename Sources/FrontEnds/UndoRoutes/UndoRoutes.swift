@@ -23,11 +23,19 @@ public struct UndoRoutes: Sendable {
             Route(
                 .get, "/v1/operator/journal/undo", UndoHandler(snapshot: self.snapshot).plan, of: .operator,
                 needs: .byContent),
-            Route(.get, "/v1/operator/journal/history", HistoryHandlers.list, of: .operator, needs: .byContent),
+            Route(.get, "/v1/operator/journal/history", self.history, of: .operator, needs: .byContent),
             Route(
-                .delete, "/v1/operator/journal/history", HistoryHandlers.erase, of: .operator,
+                .delete, "/v1/operator/journal/history", ErasureHandler(snapshot: self.snapshot).erase,
+                of: .operator,
                 needs: .single(.write, .operator), retry: .always),
         ]
+    }
+
+    private func history(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        guard request.query[OldValues.parameter] == ErasureHandler.question else {
+            return try await HistoryHandlers.list(api, request)
+        }
+        return try await ErasureHandler(snapshot: self.snapshot).tellProgress(api, request)
     }
 
     private func plan(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

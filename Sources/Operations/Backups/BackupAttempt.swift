@@ -12,8 +12,6 @@ struct BackupAttempt: Sendable {
     private let schedule: BackupSchedule
     private let id = UInt64.random(in: 1..<(1 << 53))
 
-    /// How many backups the record names.
-    private static let listedMax = 50
     /// One backup deletes at most this many others. The next ones delete the rest.
     private static let deletionsMax = 1000
 
@@ -161,7 +159,7 @@ struct BackupAttempt: Sendable {
             self.scheduler.logger.warning(
                 "old backups could not be deleted", metadata: ["store": "\(success.place)", "reason": "\(reason)"])
         }
-        success.kept = (stored.filter { !deleted.contains($0.name) } + [(name, bytes)]).suffix(Self.listedMax)
+        success.kept = (stored.filter { !deleted.contains($0.name) } + [(name, bytes)]).suffix(BackupStatus.listedMax)
             .map { StoredBackup(name: "\($0.name)", bytes: $0.bytes) }
         return (success, store is FolderStore ? Set(stored.map { "\($0.name)" }) : nil)
     }

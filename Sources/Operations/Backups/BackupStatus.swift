@@ -15,6 +15,9 @@ public struct BackupStatus: Sendable, Equatable, Codable {
     public var failures = 0
     public var lastFailure: Failure?
 
+    /// The most backups in `Last.stored`.
+    public static let listedMax: Int = 50
+
     public struct Schedule: Sendable, Equatable, Codable {
         public var store: String
         public var intervalSeconds: UInt64

@@ -28,6 +28,14 @@ extension Journal {
         try await self.ask(as: query.owner) { _, _, keeper throws(StorageError) in try keeper.answer(query) }
     }
 
+    /// - Returns: true if the file has no bytes of the values that the added changes have erased.
+    public func removeTraces() async throws(ClusterError) -> Bool {
+        try await self.ask(as: nil) { _, _, keeper throws(StorageError) in
+            try keeper.removeTraces()
+            return !keeper.hasTraces && keeper.missed == nil
+        }
+    }
+
     /// - Parameter owner: of a question for old values; nil for one for rows.
     private func ask<Value: Sendable>(
         as owner: String?,

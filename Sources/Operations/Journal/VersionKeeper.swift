@@ -20,7 +20,7 @@ final class VersionKeeper {
     /// The last entry that is missing; nil if the file accounts for all.
     private(set) var missed: LogIndex?
     /// True if the file may have bytes of erased values.
-    private var hasTraces: Bool
+    private(set) var hasTraces: Bool
     private var newestWallTime: UInt64 = 0
 
     /// The owners of losses that concern every writer.

@@ -65,31 +65,3 @@ public struct VersionLoss: Sendable, Equatable {
         (self.index, self.time, self.cause) = (index, time, cause)
     }
 }
-
-/// An operator's order to erase the old values of records. It reaches each journal through the log, as a document that is
-/// deleted again at once.
-public struct Erasure: Sendable {
-    public static let kind: String = "erasure"
-    public let selectors: [RecordSelector]
-
-    public init(_ selectors: [RecordSelector]) { self.selectors = selectors }
-
-    /// Each line of the body has a selector: its kind, `exact` or `prefix`, and its name in Base64.
-    public init?(_ document: Document) {
-        guard document.kind == Self.kind else { return nil }
-        self.selectors = String(decoding: document.body, as: UTF8.self).split(separator: "\n").compactMap { line in
-            let words: [Substring] = line.split(separator: " ", omittingEmptySubsequences: false)
-            guard words.count == 3, let kind = RecordKind(rawValue: String(words[0])),
-                let name = try? Base64.decode(String(words[2]))
-            else { return nil }
-            return RecordSelector(kind, ByteKey(name), isPrefix: words[1] == "prefix")
-        }
-    }
-
-    public func document(id: String) -> Document {
-        let lines: [String] = self.selectors.map {
-            "\($0.kind.rawValue) \($0.isPrefix ? "prefix" : "exact") \(Base64.encode($0.name.bytes))\n"
-        }
-        return Document(kind: Self.kind, name: id, body: Array(lines.joined().utf8))
-    }
-}

@@ -1,5 +1,6 @@
 import Backups
 import ClusterAPI
+import Files
 import Glibc
 import NIOCore
 import NIOPosix
@@ -7,6 +8,7 @@ import Registry
 import Server
 import SnapshotArchive
 import Storage
+import Undo
 import Units
 
 /// Keeps the state from before each restore as a backup, so that a restore can be undone by another one.
@@ -32,7 +34,6 @@ struct FormerStates: Sendable {
     /// The file is named after the index at which its history began. So an attempt that has failed takes no place of its own.
     /// - Returns: the path of the backup, which is durable.
     func keepPresent() async throws(ClusterError) -> String {
-        let unfinished: String = "\(self.folder)/\(Self.process)\(UInt64.random(in: .min ... .max)).tmp"
         do {
             let history: UInt64 = try await self.server.view(.default, timeout: .seconds(10)).reading {
                 self.occasion == .restore ? $0.restoreIndex : $0.documentIndex(Registry.copyKind)
@@ -43,23 +44,73 @@ struct FormerStates: Sendable {
                 try DiskRoom.demand(bytes, in: self.dataDirectory)
                 try files.createDirectory(self.folder)
             }
-            let pieces: ByteSource = try await self.server.backup(stale: false).archive
-            var size: UInt64 = 0
-            while let piece = try await pieces() {
-                try await Self.call { [size] in try $0.write(unfinished, at: size, Array(piece.readableBytesView)) }
-                size += UInt64(piece.readableBytes)
-            }
-            try await Self.call { try self.publish(unfinished, as: path, $0) }
+            try await self.write(try await self.server.backup(stale: false), to: path)
             return path
         } catch {
-            // The first restore after a restart removes it otherwise.
-            try? await Self.call { try $0.remove(unfinished) }
             if let error = error as? ClusterError { throw error }
             throw .refused(
                 .failed,
                 "nothing was \(self.occasion == .restore ? "restored" : "replaced"), because the present state can't be kept: \(error)"
             )
         }
+    }
+
+    private func write(_ backup: Backup, to path: String) async throws {
+        let unfinished: String = "\(self.folder)/\(Self.process)\(UInt64.random(in: .min ... .max)).tmp"
+        do {
+            let pieces: ByteSource = backup.archive
+            var size: UInt64 = 0
+            while let piece = try await pieces() {
+                try await Self.call { [size] in try $0.write(unfinished, at: size, Array(piece.readableBytesView)) }
+                size += UInt64(piece.readableBytes)
+            }
+            try await Self.call { try self.publish(unfinished, as: path, $0) }
+        } catch {
+            // The first restore after a restart removes it otherwise.
+            try? await Self.call { try $0.remove(unfinished) }
+            throw error
+        }
+    }
+
+    /// Writes the files anew that have values which were erased after `index`.
+    /// - Returns: the files that are deleted instead, because they are damaged or the orders are no longer known.
+    func erase(after index: UInt64, in present: Registry) async throws -> [String] {
+        let names: [String] = try await Self.call { Folder.exists(self.folder) ? try $0.list(self.folder) : [] }
+        var deleted: [String] = []
+        for name in names.sorted() {
+            let path: String = "\(self.folder)/\(name)"
+            if name.hasSuffix(".tmp"), !name.hasPrefix(Self.process) { try await Self.call { try $0.remove(path) } }
+            guard name.hasSuffix(Self.ending), try await !self.erase(path, after: index, in: present) else { continue }
+            try await Self.call { try $0.remove(path) }
+            deleted.append(path)
+        }
+        return deleted
+    }
+
+    /// - Returns: false if the file may still have erased values.
+    private func erase(_ path: String, after index: UInt64, in present: Registry) async throws -> Bool {
+        // The file is unpacked on the disk. Only then is its size known.
+        try await self.server.demandRoom(forCopies: 1, of: present)
+        let file: OpenFile = try await Self.call { _ in try OpenFile(reading: path) }
+        let archive: ByteSource = {
+            let piece: [UInt8] = try await Self.call { _ in try file.read(upTo: 256 << 10) }
+            return piece.isEmpty ? nil : ByteBuffer(bytes: piece)
+        }
+        let former: (state: Registry, made: UInt64?)
+        do throws(ClusterError) {
+            former = try await self.server.read(backup: Backup.state(in: archive))
+        } catch {
+            if case .refused(.invalid, _) = error { return false }
+            throw error
+        }
+        guard let orders = Erasure(after: max(index, former.state.shownIndex), in: present) else { return false }
+        let state: Registry = former.state
+        guard let clean = try await Self.call({ _ in try orders.applied(to: state, present: present) }) else {
+            return true
+        }
+        try await self.server.demandRoom(forCopies: 2, of: clean)
+        try await self.write(try await self.server.backup(of: clean, made: former.made), to: path)
+        return true
     }
 
     private func publish(_ unfinished: String, as path: String, _ files: PosixFileSystem) throws(StorageError) {

@@ -82,6 +82,7 @@ struct NodeAssembly: Sendable {
             proxies,
             Job(doctor.work),
             server?.backups,
+            server.map { features in Job { await features.eraser.run() } },
             Watches(node, http: http),
             server.map { BootstrapPart(writer: $0.entries, entries: configuration.configEntries) },
             readiness,

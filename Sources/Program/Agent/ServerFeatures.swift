@@ -12,6 +12,7 @@ import Server
 struct ServerFeatures: Sendable {
     let server: Server
     let backups: BackupScheduler
+    let eraser: Eraser
     let snapshots: any SnapshotAPI
     let debug: any DebugAPI
     let entries: BootstrapEntries
@@ -29,10 +30,11 @@ struct ServerFeatures: Sendable {
             server, directory: node.configuration.dataDirectory, isEnabled: node.configuration.allowsPeering,
             logger: node.logger)
         self.backups = ServerBackups.scheduler(server, node.configuration, node.logger)
+        self.eraser = Eraser(server, in: node.configuration.dataDirectory, logger: node.logger)
         self.snapshots = ServerSnapshots(
             server: server, scheduler: self.backups,
             formerStates: FormerStates(server, in: node.configuration.dataDirectory),
-            logger: node.logger)
+            eraser: self.eraser, logger: node.logger)
         self.debug = ServerDebug(server: server)
         self.entries = BootstrapEntries(server: server, logger: node.logger)
         self.identities = IdentityVerifier(sealer: server.sealer, logger: node.logger)

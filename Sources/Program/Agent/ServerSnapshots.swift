@@ -22,6 +22,7 @@ struct ServerSnapshots: SnapshotAPI {
     let server: Server
     let scheduler: BackupScheduler
     let formerStates: FormerStates
+    let eraser: Eraser
     let logger: Logger
 
     var scheduled: BackupStatus { self.scheduler.status }

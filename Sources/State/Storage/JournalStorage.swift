@@ -1,4 +1,5 @@
 import CSQLite
+import Files
 import Registry
 import Units
 
@@ -63,6 +64,8 @@ public final class JournalStorage {
             try file.pragma("synchronous", "NORMAL", expecting: "1")
             try file.pragma("trusted_schema", "OFF", expecting: "0")
             try file.pragma("journal_size_limit", "\(4 * Self.spareBytes)")
+            // Some systems zero each freed page. Deleting would then need as much room in the write-ahead log as it frees.
+            try file.pragma("secure_delete", "FAST", expecting: "2")
             file.keepEmptyWAL()
             // `VACUUM` needs no folder for temporary files then.
             try file.pragma("temp_store", "MEMORY", expecting: "2")
@@ -110,6 +113,8 @@ public final class JournalStorage {
             try self.file.execute("COMMIT")
         } catch {
             if self.file.isInTransaction { try? self.file.execute("ROLLBACK") }
+            // The unfinished transaction must not keep the room that the Raft log needs.
+            if Self.error(error) == .diskFull { _ = try? self.emptyWAL() }
             throw Self.error(error)
         }
     }
@@ -182,8 +187,28 @@ public final class JournalStorage {
         let free: Int64 = try self.file.integer("PRAGMA freelist_count") ?? 0
         let all: Int64 = try self.file.integer("PRAGMA page_count") ?? 0
         guard free * 4096 > Self.spareBytes, free * 4 > all * 3 else { return }
-        try self.file.execute("VACUUM")
-        _ = try self.file.text("PRAGMA wal_checkpoint(TRUNCATE)")
+        guard try self.rewrite() else { throw SQLiteFailure(code: SQLITE_FULL, message: "the disk has no room") }
+        _ = try self.emptyWAL()
+    }
+
+    /// - Returns: false if a reader is in the way.
+    func emptyWAL() throws(SQLiteFailure) -> Bool { try self.file.integer("PRAGMA wal_checkpoint(TRUNCATE)") == 0 }
+
+    /// Writes the file anew. The copy passes through the write-ahead log.
+    /// - Returns: false if that would take the room that the Raft log needs. Nothing has changed then.
+    func rewrite() throws(SQLiteFailure) -> Bool {
+        let all: Int64 = try self.file.integer("PRAGMA page_count") ?? 0
+        let free: Int64 = try self.file.integer("PRAGMA freelist_count") ?? 0
+        let needed = UInt64(clamping: (all - free) * Int64(4096 + WALCheck.frameHeaderBytes))
+        if DiskSpace(of: self.file.path)?.canSpare(needed) == false { return false }
+        do throws(SQLiteFailure) {
+            try self.file.execute("VACUUM")
+            return true
+        } catch {
+            guard error.isFull else { throw error }
+            _ = try self.emptyWAL()
+            return false
+        }
     }
 
     private static func put(_ row: JournalRow, _ statement: SQLiteStatement) throws(SQLiteFailure) {
@@ -351,4 +376,9 @@ public final class JournalStorage {
             throw Self.error(error)
         }
     }
+}
+
+extension DiskSpace {
+    /// True if a server can write so many bytes, and its log still has room for the writes between two checkpoints.
+    public func canSpare(_ bytes: UInt64) -> Bool { self.free >= bytes + (8 << 20) }
 }

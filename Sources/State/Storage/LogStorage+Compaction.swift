@@ -35,7 +35,13 @@ extension LogStorage {
     public func erase(through: LogIndex) throws(StorageError) -> Bool {
         try self.ensureUsable()
         guard self.position.first > through else { return false }
-        do { try self.file.execute("VACUUM") } catch { throw self.fail(error, "erasing old entries") }
+        do throws(SQLiteFailure) {
+            try self.file.execute("VACUUM")
+        } catch {
+            // The unfinished copy must not keep the last room on the disk.
+            if error.isFull { try self.checkpoint() }
+            throw self.fail(error, "erasing old entries")
+        }
         try self.checkpoint()
         return true
     }

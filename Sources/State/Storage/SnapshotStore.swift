@@ -171,10 +171,18 @@ public struct SnapshotStore: Sendable {
     /// Removes all but the newest snapshots. The descriptions are removed first, because a file without one is not valid.
     func removeOld() throws(StorageError) { try self.remove(try self.described().dropFirst(Self.kept)) }
 
-    /// Removes the snapshots of states before this index. The newest one always stays.
+    /// Removes the snapshots of states before this index. The newest one always stays. Once that one has reached the index,
+    /// the pieces that crashes and interrupted transfers have left go too.
     public func remove(before index: LogIndex) throws(StorageError) {
-        try self.remove(
-            try self.described().dropFirst().drop { UInt64($0.split(separator: "-")[1]) ?? 0 >= index.rawValue })
+        func isOld(_ name: String) -> Bool {
+            name.split(separator: "-").dropFirst().first.flatMap { UInt64($0) }.map { $0 < index.rawValue } ?? false
+        }
+        let names: [String] = try self.described()
+        try self.remove(names.dropFirst().drop { !isOld($0) })
+        guard let newest = names.first, !isOld(newest) else { return }
+        for file in try self.fileSystem.list(self.directory) where file.hasPrefix("snapshot-") && isOld(file) {
+            try self.fileSystem.remove("\(self.directory)/\(file)")
+        }
     }
 
     private func remove(_ old: ArraySlice<String>) throws(StorageError) {

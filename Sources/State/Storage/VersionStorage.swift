@@ -183,16 +183,35 @@ public final class VersionStorage {
         }
     }
 
-    /// Rewrites the file, and empties its write-ahead log. No transaction may be open.
+    /// Rewrites the file, or its free pages if the disk has no room for that. Empties its write-ahead log. No transaction may
+    /// be open.
     /// - Returns: false while a snapshot reads the file. The traces stay then.
     public func removeTraces() throws(StorageError) -> Bool {
         try self.converting { file in
-            // The first column is 1 if a reader is in the way.
-            let checkpoint: String = "PRAGMA wal_checkpoint(TRUNCATE)"
-            guard try file.integer(checkpoint) == 0 else { return false }
-            try file.execute("VACUUM")
-            guard try file.integer(checkpoint) == 0 else { return false }
+            try file.execute("DROP TABLE IF EXISTS version_zeros")
+            guard try self.journal.emptyWAL(), try self.journal.rewrite() || self.zeroFreePages(),
+                try self.journal.emptyWAL()
+            else { return false }
             try file.execute("DELETE FROM version_state WHERE key='traces'")
+            return true
+        }
+    }
+
+    /// Lets rows of zeros take all free pages, a mebibyte at a time. SQLite itself clears the pages that stay in use
+    /// (`secure_delete=FAST`).
+    /// - Returns: false if a reader is in the way.
+    public func zeroFreePages() throws(StorageError) -> Bool {
+        try self.converting { file in
+            defer {
+                try? file.execute("DROP TABLE IF EXISTS version_zeros")
+                _ = try? self.journal.emptyWAL()
+            }
+            try file.execute("CREATE TABLE IF NOT EXISTS version_zeros(zeros BLOB)")
+            while let free = try file.integer("PRAGMA freelist_count"), free > 0 {
+                // An overflow page holds 4,092 bytes. The rest stays in the table's own page, so that each one is filled.
+                try file.execute("INSERT INTO version_zeros VALUES(zeroblob(\(min(free, 256) * 4092 + 1000)))")
+                guard try self.journal.emptyWAL() else { return false }
+            }
             return true
         }
     }

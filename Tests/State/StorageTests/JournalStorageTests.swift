@@ -37,6 +37,33 @@ import Units
         #expect(names.sorted() == ["journal.db", "journal.db-wal"])
     }
 
+    @Test(arguments: 1...2 as ClosedRange<UInt64>)
+    func zerosReplaceRemovedValuesWithoutMoreRoom(seed: UInt64) throws {
+        let directory = try TemporaryDirectory()
+        let path: String = "\(directory.path)/journal.db"
+        let journal = try JournalStorage(path: path)
+        let versions = try VersionStorage(in: journal)
+        var random = SplitMix64(seed: seed)
+        try journal.together {
+            for owner in 0..<Int64(200) {
+                let word: [UInt8] = Array((owner % 2 == 0 ? "secret" : "public").utf8)
+                let count: Int = [10, 300, 1000, 4000][Int(random.next() % 4)] + Int(random.next() % 100)
+                let span = VersionSpan(owner: owner, author: nil, first: .zero, last: .zero)
+                try versions.put(span, body: Array(repeatElement(word, count: count).joined()))
+            }
+        }
+        func pages() throws -> [VersionStorage.Page] { try versions.pages(before: 1) }
+        func content() -> Data {
+            ["", "-wal"].reduce(Data()) { $0 + (NSData(contentsOfFile: path + $1) as Data? ?? Data()) }
+        }
+        for page in try pages() where page.span.owner % 2 == 0 { try versions.remove(page) }
+        let before: Data = content()
+        #expect(before.range(of: Data("secret".utf8)) != nil)
+        #expect(try versions.zeroFreePages())
+        #expect(content().range(of: Data("secret".utf8)) == nil && content().count <= before.count)
+        #expect(try pages().count { try versions.body(of: $0).starts(with: "public".utf8) } == 100)
+    }
+
     @Test func rowsShareLongNames() throws {
         let directory = try TemporaryDirectory()
         let journal = try JournalStorage(path: "\(directory.path)/journal.db")

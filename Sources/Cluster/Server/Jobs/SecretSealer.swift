@@ -68,10 +68,7 @@ struct SecretSealer: RepeatedJob {
         let text = Array("\(index.rawValue)\n".utf8)
         let isDone = try await self.server.files.run { (try? PosixFileSystem().read(path, at: 0, count: 32)) == text }
         if isDone { return true }
-        let isErased = await Server.answer(within: .seconds(60)) { reply in
-            self.server.storageLoop.inbox.post(.erase(through: index, reply: reply))
-        }
-        guard isErased == true else { return false }
+        guard (try? await self.server.rewriteLog(without: index)) == true else { return false }
         let snapshots = self.server.snapshotLoop.store
         try await self.server.files.run {
             try snapshots.remove(before: index)

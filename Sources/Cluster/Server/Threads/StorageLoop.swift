@@ -14,7 +14,7 @@ enum StorageItem: Sendable {
     case fetch(peer: NodeID, from: LogIndex, to: LogIndex, maxBytes: Int)
     case compact(through: LogIndex)
     /// Erases what is left in the file of entries up to this index. The reply is false while the log contains some of them.
-    case erase(through: LogIndex, reply: @Sendable (Bool) -> Void)
+    case erase(through: LogIndex, reply: @Sendable (Result<Bool, StorageError>) -> Void)
     /// The hash chain at an index, for a snapshot at that index.
     case chain(at: LogIndex, reply: @Sendable ([UInt8]?) -> Void)
     /// Replaces the log by a received snapshot.
@@ -154,9 +154,9 @@ final class StorageLoop: @unchecked Sendable {
                 self.compactThrough = max(self.compactThrough, through)
             case .erase(let through, let reply):
                 do throws(StorageError) {
-                    reply(self.isFull ? false : try storage.erase(through: through))
+                    reply(self.isFull ? .failure(.diskFull) : .success(try storage.erase(through: through)))
                 } catch .diskFull {
-                    reply(false)
+                    reply(.failure(.diskFull))
                 }
             case .chain(let index, let reply):
                 let isSparing: Bool = self.isSparing.load(ordering: .relaxed)

@@ -77,14 +77,24 @@ struct HistoryOptions: ParsableArguments {
         {
             throw CommandFailure("Nothing was erased. -force erases without confirmation.")
         }
-        let reply: AgentReply = try await api.client().send(.DELETE, Self.path, query: records)
-        try reply.demandOldValues(failing: "Error! Nothing was erased")
-        guard reply.text == "true" else {
+        let client = try api.client()
+        var reply: AgentReply = try await client.send(.DELETE, Self.path, query: records)
+        let (hasMatched, isOrdered): (Bool, Bool) = (reply.text == "true", reply.status == 200)
+        // Each request waits for 4 s.
+        for _ in 0..<150 where reply.headers["x-serai-unfinished"] == "working" {
+            reply = try await client.send(.DELETE, Self.path, query: records + [("confirm", nil)])
+        }
+        try reply.demandOldValues(
+            failing: isOrdered ? "Error! The erasure is not confirmed" : "Error! Nothing was erased")
+        if reply.headers["x-serai-unfinished"] != nil {
+            throw CommandFailure("Error! The erasure is not complete. The servers go on with it by themselves")
+        }
+        guard hasMatched else {
             throw CommandFailure(
                 "Error! The journal has no old values of \(names). For all keys with a prefix, use kv history -recurse")
         }
         api.showDone(
-            "Erased the old values of \(names). The present values stay, and so do the Raft log and the backups.")
+            "Erased the old values of \(names). The present values stay. Backups that you have saved are unchanged.")
     }
 
     private static func text(_ change: RecordHistory.Change) -> String {

@@ -1,0 +1,128 @@
+import AccessPolicy
+import Backups
+import ClusterAPI
+import FoundationEssentials
+import HTTPAPI
+import OperatorRoutes
+import Protocol
+import Registry
+import Undo
+import Units
+
+/// `DELETE /v1/operator/journal/history`: erases the old values of records, and waits until the servers' files have lost them.
+struct ErasureHandler: Sendable {
+    let snapshot: any SnapshotAPI
+
+    /// The value of `OldValues.parameter` with which one server asks another for its `ErasureProgress`.
+    static let question: String = "erasure"
+    private static let waitingTime: Nanoseconds = .seconds(4)
+
+    /// The response is `false` if no record has matched. With `?confirm`, it only waits again for the earlier orders.
+    func erase(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        try Planning.refuseOthers(than: ["of", "key", "confirm"], request)
+        let selectors: [RecordSelector] = try Planning.selectors("of", request, areNeeded: true)
+        // Nobody may take from others the means to undo what they alone may write.
+        for selector in selectors {
+            let scope: AccessQuestion.Scope = selector.isPrefix ? .beneath(selector.name) : .named(selector.name)
+            try request.require(selector.kind == .key ? AccessQuestion(.write, .key, scope) : .write(.acl))
+        }
+        var query = VersionQuery()
+        (query.selectors, query.limit, query.bytesMax) = (selectors, 1000, 4 << 20)
+        _ = try await api.view(.default)
+        let found: VersionList = try await JournalReading.versions(query, api, request)
+        // Other servers may have more.
+        let hasMatched: Bool = !found.changes.isEmpty || [.unseen, .off].contains(found.loss?.cause)
+        if !request.query.has("confirm") {
+            let order: Document = Erasure(selectors).document(id: randomUUID(api.surroundings))
+            _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
+                try await documents.put(order, newestKept: UInt32(Erasure.kept))
+            }
+        }
+        let servers: [(name: String, progress: ErasureProgress?)] = try await self.progressOfAll(api, request)
+        var warnings: [String] = Self.warnings(servers) + self.backups(with: found)
+        if !api.cluster.otherDatacenters.isEmpty,
+            selectors.contains(where: { [.config, .policy, .role].contains($0.kind) })
+        {
+            warnings.append("linked datacenters have old values of their own: erase those with -datacenter")
+        }
+        var response: APIResponse = .bool(request, hasMatched)
+        let unfinished: [ErasureProgress] = servers.compactMap(\.progress).filter { !$0.IsDone }
+        if !unfinished.isEmpty {
+            let isBlocked: Bool = unfinished.allSatisfy { $0.Problem != nil }
+            response = response.with("X-Serai-Unfinished", isBlocked ? "blocked" : "working")
+        }
+        return warnings.isEmpty ? response : response.warning(warnings.joined(separator: "; "))
+    }
+
+    func tellProgress(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        try request.require(.write(.operator))
+        _ = try await api.view(.default)
+        return .json(request, encoding: await self.ownProgress())
+    }
+
+    private func ownProgress() async -> ErasureProgress {
+        await (self.snapshot as? any ErasureSource)?.erasureProgress(within: Self.waitingTime)
+            ?? ErasureProgress(isDone: true)
+    }
+
+    /// A server that is silent, or of an older version, has no progress.
+    private func progressOfAll(
+        _ api: HTTPAPI, _ request: APIRequest
+    ) async throws(APIError) -> [(name: String, progress: ErasureProgress?)] {
+        let server: any ServerAPI = try api.server
+        _ = try await api.view(.default)
+        let question: PeerHTTPRequest = api.question(
+            "\(HistoryHandlers.path)?\(OldValues.parameter)=\(Self.question)", for: request)
+        async let others: [OtherServer] = server.askOthers(question, timeout: Self.waitingTime + .seconds(2))
+        var all: [(name: String, progress: ErasureProgress?)] = [(server.identity.nodeName, await self.ownProgress())]
+        for other in await others {
+            let body: Data? = other.answer?.body
+            all.append((other.name, body.flatMap { try? JSONDecoder().decode(ErasureProgress.self, from: $0) }))
+        }
+        return all.sorted { $0.name < $1.name }
+    }
+
+    private static func warnings(_ servers: [(name: String, progress: ErasureProgress?)]) -> [String] {
+        var warnings: [String] = []
+        let silent: [String] = servers.filter { $0.progress == nil }.map(\.name)
+        if !silent.isEmpty {
+            warnings.append(
+                "no confirmation from \(silent.joined(separator: ", ")). A server that is away erases the values when it returns, "
+                    + "and one of an older version when it is upgraded")
+        }
+        for case (let name, let progress?) in servers {
+            if !progress.IsDone {
+                warnings.append("the files of \(name) still have the values: \(progress.Problem ?? "it is at work")")
+            }
+            if !progress.Kept.isEmpty {
+                warnings.append(
+                    "a repair has set logs aside on \(name), which may have the values: \(progress.Kept.joined(separator: ", "))"
+                )
+            }
+        }
+        return warnings
+    }
+
+    /// Names the scheduled backups from the time in which the records had their old values.
+    private func backups(with found: VersionList) -> [String] {
+        let seconds: [Int] = found.changes.map { Int($0.time / 1_000_000_000) }
+        let lost: Int? = found.loss.map { Int($0.time / 1_000_000_000) }
+        guard let end = (seconds + [lost ?? 0]).max(), end > 0 else { return [] }
+        // A backup gets its name just before it reads the state.
+        let start: Int = lost != nil || found.hasMore ? 0 : (seconds.min() ?? 0) - 1
+        let status: BackupStatus = self.snapshot.scheduled
+        return ((status.last.map { [$0] } ?? []) + (status.elsewhere ?? [])).compactMap { last in
+            let all: [BackupName] = Set(last.stored.map(\.name) + [last.name]).compactMap { BackupName($0) }.sorted()
+            var names: [String] = all.filter { $0.time >= start && $0.time <= end }.map { "\($0)" }
+            // The status lists only the newest ones.
+            if status.schedule?.retain ?? 0 > all.count, all.count >= BackupStatus.listedMax, let oldest = all.first,
+                oldest.time >= start
+            {
+                names.insert("some before \(oldest)", at: 0)
+            }
+            if names.isEmpty { return nil }
+            return "these backups of \(last.server) in \(last.store) may still have the values: "
+                + names.joined(separator: ", ")
+        }
+    }
+}

@@ -1,0 +1,114 @@
+import AccessPolicy
+import MeshPolicy
+import PreparedQueries
+import Registry
+import Units
+
+/// An operator's order to erase the old values of records. It reaches each server through the log, as a document.
+public struct Erasure: Sendable {
+    public static let kind: String = "erasure"
+    /// So many orders stay in the state, for a server that gets a snapshot instead of the log.
+    public static let kept: Int = 64
+    public let selectors: [RecordSelector]
+
+    public init(_ selectors: [RecordSelector]) { self.selectors = selectors }
+
+    /// Each line of the body has a selector: its kind, `exact` or `prefix`, and its name in Base64.
+    public init?(_ document: Document) {
+        guard document.kind == Self.kind else { return nil }
+        self.selectors = String(decoding: document.body, as: UTF8.self).split(separator: "\n").compactMap { line in
+            let words: [Substring] = line.split(separator: " ", omittingEmptySubsequences: false)
+            guard words.count == 3, let kind = RecordKind(rawValue: String(words[0])),
+                let name = try? Base64.decode(String(words[2]))
+            else { return nil }
+            return RecordSelector(kind, ByteKey(name), isPrefix: words[1] == "prefix")
+        }
+    }
+
+    public func document(id: String) -> Document {
+        let lines: [String] = self.selectors.map {
+            "\($0.kind.rawValue) \($0.isPrefix ? "prefix" : "exact") \(Base64.encode($0.name.bytes))\n"
+        }
+        return Document(kind: Self.kind, name: id, body: Array(lines.joined().utf8))
+    }
+}
+
+extension Erasure {
+    /// The index of the last order. Nil if there is none but those that a restore has brought.
+    public static func last(in state: Registry) -> UInt64? {
+        let index: UInt64 = state.documentIndex(Self.kind)
+        return index > state.restoreIndex ? index : nil
+    }
+
+    /// The orders after an index, as one. Nil if the state may have dropped some of them.
+    public init?(after index: UInt64, in state: Registry) {
+        let orders: [Document] = state.documents(Self.kind).value.filter {
+            $0.modifyIndex > max(index, state.restoreIndex)
+        }
+        guard orders.count < Self.kept else { return nil }
+        self.init(orders.compactMap { Erasure($0) }.flatMap(\.selectors))
+    }
+
+    /// Makes a copy of an earlier state for a backup. Each chosen record gets its present value, or goes if it has none.
+    /// - Returns: nil if the state has no old values of these records.
+    public func applied(to former: Registry, present: Registry) throws -> Registry? {
+        var (clean, isChanged): (Registry, Bool) = (Registry(), false)
+        var (outdated, replacements): (Registry, [Document]) = (Registry(), [])
+        for document in self.documents(in: former) {
+            let now: Document? = present.document(document.kind, namedExactly: document.name).value
+            if now?.body == document.body { continue }
+            isChanged = true
+            outdated.load(document)
+            guard let now else { continue }
+            var replacement: Document = document
+            replacement.body = now.body
+            replacements.append(replacement)
+        }
+        var leftOut: Set<[UInt8]> = []
+        outdated.forEachRow(.restorable) { row in
+            if case .meta(let key, let value) = row { leftOut.insert(Array(key.utf8) + value) }
+        }
+        try former.forEachRow { row in
+            switch row {
+            case .kv(var entry) where self.selectors.contains(where: { $0.chooses(key: entry.key.bytes[...]) }):
+                let now: [UInt8]? = present.kvEntry(entry.key).value?.value
+                isChanged = isChanged || now != entry.value
+                guard let now else { return }
+                entry.value = now
+                try clean.load(Row.kv(entry))
+            case .meta(let key, let value) where leftOut.contains(Array(key.utf8) + value): return
+            // These may have values too, and a restore does not read them.
+            case .dedupClient, .dedupResult, .restoreStaging, .restoreChunk: return
+            default: try clean.load(row)
+            }
+        }
+        for document in replacements { clean.load(document) }
+        return isChanged ? clean : nil
+    }
+
+    private func documents(in state: Registry) -> [Document] {
+        let kinds: [String] =
+            ConfigEntry.Kind.allCases.map(\.rawValue)
+            + [StoredAccessPolicy.kind, AccessRole.kind, BindingRule.kind, PreparedQuery.kind]
+        return kinds.flatMap { state.documents($0).value }.filter { document in
+            DocumentName(document).map { name in self.selectors.contains { $0.chooses(name) } } ?? false
+        }
+    }
+}
+
+/// How far one server is with the erasures that it has applied.
+public struct ErasureProgress: Sendable, Codable {
+    public var IsDone: Bool
+    /// Why the last attempt has failed.
+    public var Problem: String?
+    /// The logs that a repair has set aside. They may have the only copy of some writes, so they stay.
+    public var Kept: [String] = []
+
+    public init(isDone: Bool) { self.IsDone = isDone }
+}
+
+/// The part of a server that removes erased values from its files.
+public protocol ErasureSource: Sendable {
+    /// Returns early when the erasures in the present state are done.
+    func erasureProgress(within time: Nanoseconds) async -> ErasureProgress
+}

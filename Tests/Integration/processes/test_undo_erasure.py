@@ -1,0 +1,113 @@
+# takes: 50 s
+# root: it mounts a small disk
+"""An erased value is gone from each file of each server."""
+
+import gzip
+import os
+import random
+
+import backups
+from disks import mount_small_disk
+from harness import OPEN, PRODUCTION, Cluster, eventually
+from undoing import history
+
+SECRET = b"leaked-secret"
+
+
+def files_with(node, text):
+    def has(file):
+        try:
+            content = file.read_bytes()
+        except (FileNotFoundError, IsADirectoryError):
+            return False
+        return text in (gzip.decompress(content) if file.suffix == ".snap" else content)
+
+    return [str(file.relative_to(node.data)) for file in node.data.rglob("*") if has(file)]
+
+
+def test_running_servers_lose_it_at_once_and_the_others_when_they_start(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 1), {"raft_snapshot_threshold": 20}) as cluster:
+        agent = cluster.agent()
+        agent.put("/v1/kv/db/password", bytes(5000) + SECRET)
+        agent.put("/v1/config", {"Kind": "service-defaults", "Name": "db", "Meta": {"key": SECRET.decode()}})
+        agent.serai("snapshot", "save", folder / "saved.snap")
+        agent.put("/v1/kv/only-before", "precious")
+        for server in cluster.servers:
+            server.serai("snapshot", "restore", folder / "saved.snap")
+        for number in range(60):
+            agent.put("/v1/kv/count", number)
+        agent.put("/v1/kv/db/password", "new")
+        agent.put("/v1/config", {"Kind": "service-defaults", "Name": "db", "Meta": {"key": "new"}})
+        for server in cluster.servers:
+            found = " ".join(files_with(server, SECRET))
+            assert all(place in found for place in ("raft/raft.db", "raft/snapshots/", "before-restore/")), found
+        absent = next(server for server in cluster.servers if server is not cluster.leader())
+        absent.stop()
+
+        agent.serai("history", "-erase", "config:service-defaults/db")
+        token = cluster.token('operator = "write"\nkey "db/password" { policy = "write" }')
+        done = agent.serai("kv", "history", "-erase", "db/password", token=token)
+        assert f"no confirmation from {absent.name}." in done.stderr
+        assert [files_with(server, SECRET) for server in cluster.servers if server is not absent] == [[], []]
+        absent.start()
+        eventually(lambda: files_with(absent, SECRET), lambda found: not found)
+        assert history(agent, "key:count")["Changes"][0]["Before"]["Value"] == "NTg="
+
+        # The way back from the first restore has lost nothing else.
+        first = cluster.servers[0]
+        first.serai("snapshot", "restore", first.data / "before-restore/0.snap")
+        assert agent.ask("/v1/kv/only-before?raw").text == "precious"
+        assert agent.ask("/v1/kv/db/password?raw").text == "new"
+        assert agent.get("/v1/config/service-defaults/db")["Meta"] == {"key": "new"}
+
+
+def test_the_command_names_the_backups_that_have_it(folder):
+    store = folder / "store"
+    with Cluster(folder, OPEN, backups.into(store, retain=100)) as cluster:
+        node = cluster.agent()
+        backups.wait_for_more(node, 2)
+        node.put("/v1/kv/password", SECRET)
+        backups.wait_for_more(node, 2)
+        node.put("/v1/kv/password", "new")
+        backups.wait_for_more(node, 2)
+        said = node.serai("kv", "history", "-erase", "password").stderr
+        files = sorted(store.glob("*.snap"))
+        leaking = [file for file in files if SECRET in gzip.decompress(file.read_bytes())]
+        assert leaking and all(file.name in said for file in leaking)
+        assert files[0].name not in said and files[-1].name not in said
+
+
+def test_a_tight_disk_goes_on_and_a_tighter_one_is_named(folder):
+    cluster = Cluster(folder, OPEN)
+    node, dice = cluster.servers[0], random.Random(1)
+    mount_small_disk(node.data, "200M")
+
+    def leave_free(mebibytes):
+        (node.data / "other").unlink(missing_ok=True)
+        disk = os.statvfs(node.data)
+        with open(node.data / "other", "wb") as file:
+            os.posix_fallocate(file.fileno(), 0, disk.f_bavail * disk.f_frsize - (mebibytes << 20))
+
+    with cluster:
+        cluster.expect("erased values are still")
+        for _ in range(80):
+            node.put("/v1/kv/state", dice.randbytes(400_000))
+        for number in range(20):
+            node.put(f"/v1/kv/lasting/{number}", dice.randbytes(400_000))
+        for value in (SECRET, "new"):
+            node.put("/v1/kv/password", value)
+        history(node, "key:password")
+        leave_free(5)
+        refused = node.serai("kv", "history", "-erase", "password", check=False)
+        assert refused.returncode == 1 and "free space there" in refused.stderr
+        assert node.put("/v1/kv/during", 1) is True
+
+        # The journal is larger than this.
+        leave_free(24)
+        node.serai("kv", "history", "-erase", "password")
+        assert files_with(node, SECRET) == []
+        assert history(node, "key:state", 1)["Changes"][0]["Before"]["Size"] == 400_000
+        leave_free(24)
+        node.serai("kv", "history", "-erase", "state")
+        assert history(node, "key:password")["Changes"]
+        assert node.put("/v1/kv/after", 1) is True
