@@ -125,7 +125,8 @@ let modules: [Module] = [
         path: "Cluster/Transport", imports: ["Units", "Protocol", "Raft", "Threads", "Certificates", "Sockets"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging]),
     Module(
-        path: "Network/WebClient", imports: ["Units", "Sockets"], products: [nioCore, nioPosix, nioSSL, nioTLS]),
+        path: "Network/WebClient", imports: ["Units", "Sockets", "Threads"],
+        products: [nioCore, nioPosix, nioSSL, nioTLS, nioHTTP1, nioHTTP2, hpack]),
     Module(
         path: "Network/APIClient", imports: ["Units", "WebClient", "Files", "Threads"],
         products: [nioCore, nioPosix, nioSSL],
@@ -135,7 +136,7 @@ let modules: [Module] = [
         products: [nioCore, nioPosix, nioHTTP2, hpack, nioSSL, nioTLS, logging]),
     Module(
         path: "Program/HealthChecks",
-        imports: ["Units", "Protocol", "Processes", "Sockets", "WebClient", "GRPC", "Threads"],
+        imports: ["Units", "Protocol", "Processes", "Sockets", "WebClient", "GRPC", "Threads", "Gzip"],
         products: [nioCore, nioPosix, nioSSL, nioHTTP2, nioTLS, protobuf, logging],
         testImports: ["Cryptography"], testProducts: [nioHTTP1]),
     Module(

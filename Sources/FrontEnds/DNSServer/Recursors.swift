@@ -77,6 +77,7 @@ final class Recursors: Sendable {
             .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: 65_535))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    try FileReserve.requests.demandRoom()
                     try channel.pipeline.syncOperations.addHandler(
                         RecursorDatagrams(question: question, promise: promise))
                 }
@@ -97,6 +98,7 @@ final class Recursors: Sendable {
             .connectTimeout(timeout)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    try FileReserve.requests.demandRoom()
                     try channel.pipeline.syncOperations.addHandler(RecursorStream(question: question, promise: promise))
                 }
             }

@@ -27,6 +27,7 @@ public final class ApplicationProbes: Sendable {
         var settings = WebClient.Settings()
         settings.tls.certificateVerification = CertificateVerification.none
         settings.tls.trustRoots = .certificates([])
+        settings.offersHTTP2 = true
         self.web = WebClient(settings: settings)
         self.pod = pod
         self.logger = logger

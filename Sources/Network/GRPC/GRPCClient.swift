@@ -3,6 +3,7 @@ import NIOHTTP2
 import NIOPosix
 import NIOSSL
 import Sockets
+import Threads
 
 /// Calls a gRPC server, with a separate connection for each call.
 public struct GRPCClient: Sendable {
@@ -103,6 +104,7 @@ public struct GRPCClient: Sendable {
             .connectTimeout(timeout)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    try FileReserve.requests.demandRoom()
                     let pipeline = channel.pipeline.syncOperations
                     if let tls {
                         try pipeline.addHandler(NIOSSLClientHandler.asking(for: tls.serverName, tls.context))

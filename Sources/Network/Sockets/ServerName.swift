@@ -34,10 +34,9 @@ public struct ServerName: Sendable {
             separator: dot, omittingEmptySubsequences: false)
     }
 
+    /// The common name does not count (RFC 9525 §2), although SwiftNIO SSL accepts it.
     public func check(_ certificate: NIOSSLCertificate) throws(ServerNameMissing) {
         let names = certificate._subjectAlternativeNames()
-        // Without alternative names there is no address either. SwiftNIO SSL has then compared the common name.
-        if names.isEmpty, !Self.needsOwnCheck(self.text) { return }
         let isNamed = names.contains { name in
             name.nameType == .dnsName
                 && self.isMatched(by: name.contents.withUnsafeBufferPointer { String(decoding: $0, as: UTF8.self) })

@@ -3,6 +3,7 @@ import NIOPosix
 import NIOSSL
 import NIOTLS
 import Sockets
+import Threads
 import Units
 
 /// One request over its own connection. It ends when the response has been read or nobody needs it any more.
@@ -22,6 +23,8 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
         var headEnd: NIODeadline?
         var proxy: Proxy?
         var upload: Upload?
+        /// Set if the TLS handshake offers HTTP/2. Nothing is sent until the server has chosen.
+        var http2: (request: WebRequest, limits: ReplyLimits)?
     }
 
     struct Proxy: Sendable {
@@ -99,7 +102,7 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
                     return channel.eventLoop.makeFailedFuture(WebError.cutOff)
                 }
                 self.channels.append(channel)
-                return channel.eventLoop.makeSucceededVoidFuture()
+                return channel.eventLoop.makeCompletedFuture { try FileReserve.requests.demandRoom() }
             }
         let url = self.plan.proxy?.url ?? self.plan.url
         switch url.place {
@@ -138,7 +141,7 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
         } catch {
             return self.end(WebError.insecure(error))
         }
-        channel.write(self.plan.head, promise: nil)
+        if self.plan.http2 == nil { channel.write(self.plan.head, promise: nil) }
         if self.isSecured { self.sendMore(to: channel) }
         channel.flush()
         channel.read()
@@ -185,11 +188,23 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case .handshakeCompleted = event as? TLSUserEvent {
-            self.isSecured = true
-            self.sendMore(to: context.channel)
-        }
+        if case .handshakeCompleted(let chosen) = event as? TLSUserEvent { self.send(chosen, to: context.channel) }
         context.fireUserInboundEventTriggered(event)
+    }
+
+    /// - Parameter chosen: the protocol of the TLS handshake.
+    private func send(_ chosen: String?, to channel: any Channel) {
+        if let offer = self.plan.http2 {
+            if chosen == "h2" {
+                do { try HTTP2Request(offer.request, limits: offer.limits, for: self).start(on: channel) } catch {
+                    self.end(WebError.broken(error))
+                }
+                return
+            }
+            channel.writeAndFlush(self.plan.head, promise: nil)
+        }
+        self.isSecured = true
+        self.sendMore(to: channel)
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
@@ -222,7 +237,7 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
         }
     }
 
-    private func answer(_ head: ReplyHead) {
+    func answer(_ head: ReplyHead) {
         guard case .waiting = self.state else { return }
         let body = WebBody.produced(for: self)
         self.state = .answering(body.source)
@@ -232,7 +247,7 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
         self.answered = nil
     }
 
-    private func handOver(_ piece: ByteBuffer) {
+    func handOver(_ piece: ByteBuffer) {
         guard case .answering(let body) = self.state, piece.readableBytes > 0 else { return }
         if body.yield(piece) == .stopProducing { self.wantsMore = false }
     }

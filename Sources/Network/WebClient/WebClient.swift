@@ -4,7 +4,7 @@ import NIOSSL
 import Sockets
 import Units
 
-/// Sends HTTP/1.1 requests. Each request uses a new connection, which is closed after the response. The client keeps
+/// Sends HTTP requests. Each request uses a new connection, which is closed after the response. The client keeps
 /// nothing open, so it needs no shutdown.
 public struct WebClient: Sendable {
     /// Throws unless the certificates of a server are trusted. They are in DER, and its own is the first.
@@ -24,6 +24,8 @@ public struct WebClient: Sendable {
         public var followsRedirects = false
         /// Refuses redirects from https to http, which would lose the encryption.
         public var staysEncrypted = false
+        /// Lets an https server choose HTTP/2, except for an upload.
+        public var offersHTTP2: Bool = false
         public var limits = ReplyLimits()
 
         public init() {}
@@ -31,23 +33,34 @@ public struct WebClient: Sendable {
 
     private let group: any EventLoopGroup
     private let settings: Settings
-    private let security: Security
-    /// The TLS setup for a server that has only an IP address and is behind a proxy. SwiftNIO SSL would look for the
-    /// proxy's address. It is also used for the names of `ServerName.needsOwnCheck`. Nil if the settings check no
-    /// names.
-    private let tunnelled: Security?
+    private let http1: Offer
+    /// Nil unless the settings offer HTTP/2.
+    private let http2: Offer?
+
+    /// The TLS setups with one list of protocols.
+    private struct Offer: Sendable {
+        let security: Security
+        /// For a server that has only an IP address and is behind a proxy. SwiftNIO SSL would look for the proxy's address.
+        /// It is also used for the names of `ServerName.needsOwnCheck`. Nil if the settings check no names.
+        let tunnelled: Security?
+
+        init(_ protocols: [String], _ settings: TLSConfiguration) {
+            var tls: TLSConfiguration = settings
+            tls.applicationProtocols = protocols
+            // Send the TLS close message, but do not wait for that of the server.
+            tls.shutdownTimeout = .zero
+            self.security = Security(tls)
+            let checksNames: Bool = tls.certificateVerification == .fullVerification
+            tls.certificateVerification = .noHostnameVerification
+            self.tunnelled = checksNames ? Security(tls) : nil
+        }
+    }
 
     public init(group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, settings: Settings = Settings()) {
         self.group = group
         self.settings = settings
-        var tls = settings.tls
-        tls.applicationProtocols = ["http/1.1"]
-        // Send the TLS close message, but do not wait for that of the server.
-        tls.shutdownTimeout = .zero
-        self.security = Security(tls)
-        let checksNames = tls.certificateVerification == .fullVerification
-        tls.certificateVerification = .noHostnameVerification
-        self.tunnelled = checksNames ? Security(tls) : nil
+        self.http1 = Offer(["http/1.1"], settings.tls)
+        self.http2 = settings.offersHTTP2 ? Offer(["h2", "http/1.1"], settings.tls) : nil
     }
 
     /// Returns as soon as the response's header has arrived, whatever its status. Throws `WebError`. If the task is
@@ -72,8 +85,8 @@ public struct WebClient: Sendable {
     /// Reads the files that TLS needs for this URL. Without this, the first request does it.
     public func prepare(for url: WebURL) {
         let proxy: WebURL? = try? self.settings.proxies.proxy(for: url)
-        _ = try? self.handshake(url, as: self.settings.serverName, isBehindProxy: proxy != nil)
-        if let proxy { _ = try? self.handshake(proxy, as: nil, isBehindProxy: false) }
+        _ = try? self.handshake(url, self.http2, as: self.settings.serverName, isBehindProxy: proxy != nil)
+        if let proxy { _ = try? self.handshake(proxy, nil, as: nil, isBehindProxy: false) }
     }
 
     private func exchange(
@@ -81,14 +94,16 @@ public struct WebClient: Sendable {
     ) async throws -> WebResponse {
         let url = request.url
         let proxy = try self.settings.proxies.proxy(for: url)
+        let http2: Offer? = url.scheme == .https && request.upload == nil ? self.http2 : nil
         var plan = Exchange.Plan(
             url: url, head: try request.head(for: url.scheme == .http ? proxy : nil), body: request.body,
             reader: ReplyReader(answering: request.method, limits: self.settings.limits),
-            tls: try self.handshake(url, as: self.settings.serverName, isBehindProxy: proxy != nil),
+            tls: try self.handshake(url, http2, as: self.settings.serverName, isBehindProxy: proxy != nil),
             connectTimeout: min(self.settings.connectTimeout, Self.longest), end: end, headEnd: headEnd)
         plan.upload = request.upload
+        if http2 != nil { plan.http2 = (request, self.settings.limits) }
         if let proxy {
-            plan.proxy = Exchange.Proxy(url: proxy, tls: try self.handshake(proxy, as: nil, isBehindProxy: false))
+            plan.proxy = Exchange.Proxy(url: proxy, tls: try self.handshake(proxy, nil, as: nil, isBehindProxy: false))
             if url.scheme == .https {
                 let agent = request.headers.first(name: "User-Agent")
                 plan.proxy?.tunnel = try Tunnel.request(to: url, through: proxy, as: agent)
@@ -106,19 +121,23 @@ public struct WebClient: Sendable {
     }
 
     /// Nil without TLS.
-    private func handshake(_ url: WebURL, as name: String?, isBehindProxy: Bool) throws(WebError) -> Handshake? {
+    /// - Parameter http2: nil to offer only HTTP/1.1.
+    private func handshake(
+        _ url: WebURL, _ http2: Offer?, as name: String?, isBehindProxy: Bool
+    ) throws(WebError) -> Handshake? {
         guard url.scheme == .https else { return nil }
+        let offer: Offer = http2 ?? self.http1
         let name = name ?? url.host
         let address = name.map { String($0.prefix { $0 != "%" }) }.flatMap { IPAddress($0) == nil ? nil : $0 }
-        if let address, isBehindProxy, let tunnelled = self.tunnelled {
+        if let address, isBehindProxy, let tunnelled = offer.tunnelled {
             return Handshake(context: try tunnelled.context(), address: address, trust: self.settings.trust)
         }
-        if let name, ServerName.needsOwnCheck(name), let tunnelled = self.tunnelled {
+        if let name, ServerName.needsOwnCheck(name), let tunnelled = offer.tunnelled {
             return Handshake(context: try tunnelled.context(), name: name, trust: self.settings.trust)
         }
         // SNI does not allow an IP address (RFC 6066 §3).
         return Handshake(
-            context: try self.security.context(), name: address == nil ? name : nil, trust: self.settings.trust)
+            context: try offer.security.context(), name: address == nil ? name : nil, trust: self.settings.trust)
     }
 
     /// 100 years. A longer time would not fit into a deadline.

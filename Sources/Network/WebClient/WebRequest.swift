@@ -28,18 +28,23 @@ public struct WebRequest: Sendable {
         }
         let origin = proxy == nil ? "" : "http://\(self.url.authority)"
         var text = "\(self.method) \(origin)\(self.url.target) HTTP/1.1\r\n"
-        let host = self.headers.first(name: "Host") ?? ""
-        try Self.write(&text, "Host", host.isEmpty ? self.url.authority : host)
-        for field in self.headers.all where !Self.isOwn(field.name) {
-            try Self.write(&text, field.name, field.value)
-        }
+        try Self.write(&text, "Host", self.authority)
+        for field in self.fields(for: proxy) { try Self.write(&text, field.name, field.value) }
+        return ByteBuffer(string: text + "Connection: close\r\n\r\n")
+    }
+
+    var authority: String { self.headers.first(name: "Host").flatMap { $0.isEmpty ? nil : $0 } ?? self.url.authority }
+
+    /// The fields that all versions of HTTP send.
+    func fields(for proxy: WebURL?) -> [HeaderFields.Field] {
+        var fields: [HeaderFields.Field] = self.headers.all.filter { !Self.isOwn($0.name) }
         for (name, value) in [("Authorization", self.url.credentials), ("Proxy-Authorization", proxy?.credentials)] {
-            if let value, !self.headers.contains(name: name) { try Self.write(&text, name, value) }
+            if let value, !self.headers.contains(name: name) { fields.append(.init(name: name, value: value)) }
         }
         if self.body.readableBytes > 0 || ["POST", "PUT", "PATCH"].contains(self.method) {
-            text += "Content-Length: \(self.upload?.size ?? self.body.readableBytes)\r\n"
+            fields.append(.init(name: "Content-Length", value: "\(self.upload?.size ?? self.body.readableBytes)"))
         }
-        return ByteBuffer(string: text + "Connection: close\r\n\r\n")
+        return fields
     }
 
     private static func isOwn(_ name: String) -> Bool {

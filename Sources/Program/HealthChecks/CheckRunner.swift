@@ -18,6 +18,10 @@ public final class CheckRunner: Sendable {
     private static let loops: any EventLoopGroup = MultiThreadedEventLoopGroup(
         numberOfThreads: NIOSingletons.groupLoopCountSuggestion)
 
+    /// A probe holds one to three files.
+    private static let slots = ProbeSlots(limit: FileReserve.limit / 4)
+    private static let delayWarnings = LogThrottle()
+
     private let plan: CheckPlan
     private let run: UInt64
     private let firstDelay: Nanoseconds
@@ -109,8 +113,12 @@ public final class CheckRunner: Sendable {
         var machine = CheckStatusMachine(
             successBeforePassing: plan.successBeforePassing, failuresBeforeWarning: plan.failuresBeforeWarning,
             failuresBeforeCritical: plan.failuresBeforeCritical)
-        while !Task.isCancelled {
+        var pace: ProbeSlots.Pace = .unknown
+        while await Self.takeSlot(pace, on: loop, logger: logger) {
+            let began: NIODeadline = .now()
             let result = await prober.probe()
+            Self.slots.leave()
+            pace = .now() - began < min(plan.timeout, .seconds(1)).timeAmount ? .quick : .slow
             if Task.isCancelled { return }
             if result.status != .critical { pauses.calmDown() }
             if let status = machine.record(result.status) {
@@ -122,6 +130,28 @@ public final class CheckRunner: Sendable {
             }
             guard await pauses.wait(plan.interval, on: loop) else { return }
         }
+    }
+
+    /// Waits until a probe may open its files.
+    /// - Returns: false if the task was cancelled.
+    private static func takeSlot(_ pace: ProbeSlots.Pace, on loop: any EventLoop, logger: Logger) async -> Bool {
+        func warn() {
+            guard Self.delayWarnings.isDue() else { return }
+            logger.warning(
+                "checks run late, because they may not open more files. Raise the limit (LimitNOFILE, ulimit -n)",
+                metadata: ["limit": "\(FileReserve.limit)"])
+        }
+        if !Self.slots.enterAtOnce(pace) {
+            warn()
+            guard await Self.slots.enter(pace) else { return false }
+        }
+        while !Task.isCancelled, FileReserve.checks.isReached {
+            warn()
+            try? await loop.scheduleTask(in: .milliseconds(.random(in: 50...250))) {}.wait()
+        }
+        guard Task.isCancelled else { return true }
+        Self.slots.leave()
+        return false
     }
 }
 

@@ -3,6 +3,7 @@ import NIOHTTP2
 import NIOPosix
 import Sockets
 import Synchronization
+import Threads
 import Units
 
 /// Passing when an HTTP/2 PING is acknowledged.
@@ -72,6 +73,7 @@ struct H2PingProber: Prober {
             .connectTimeout(self.plan.timeout.timeAmount)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    try FileReserve.requests.demandRoom()
                     try client?.secure(channel, promise: secured)
                     let pipeline = channel.pipeline.syncOperations
                     try pipeline.addHandler(NIOHTTP2Handler(mode: .client))

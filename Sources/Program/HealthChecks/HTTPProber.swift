@@ -1,3 +1,4 @@
+import Gzip
 import NIOCore
 import Units
 import WebClient
@@ -58,6 +59,8 @@ struct HTTPProber: Prober {
 
     static let userAgent = "Consul Health Check"
     static let accept = "text/plain, text/*, */*"
+    /// Gzip can grow a thousandfold, and other checks wait while it is unpacked.
+    private static let unpackedMax: Int = 16 << 20
 
     /// - Parameter sidecar: gets the request in place of the URL's host.
     init(probe: HTTPProbe, plan: CheckPlan, group: any EventLoopGroup, sidecar: HostPort? = nil) {
@@ -69,6 +72,7 @@ struct HTTPProber: Prober {
         settings.serverName = probe.tls.serverName
         settings.connectTimeout = plan.timeout.timeAmount
         settings.followsRedirects = probe.followsRedirects
+        settings.offersHTTP2 = true
         if sidecar == nil { settings.proxies = .ofProcess }
         self.client = WebClient(group: group, settings: settings)
         self.request = Result { () throws(WebError) in
@@ -78,6 +82,10 @@ struct HTTPProber: Prober {
             }
             for (name, value) in [("User-Agent", HTTPProber.userAgent), ("Accept", HTTPProber.accept)]
             where !request.headers.contains(name: name) { request.headers.add(name: name, value: value) }
+            // Go's client asks for gzip under these conditions.
+            if probe.method != "HEAD", !["Accept-Encoding", "Range"].contains(where: request.headers.contains(name:)) {
+                request.headers.add(name: "Accept-Encoding", value: "gzip")
+            }
             if let sidecar {
                 let host: String = request.url.authority
                 if !request.headers.contains(name: "Host") { request.headers.add(name: "Host", value: host) }
@@ -110,9 +118,9 @@ struct HTTPProber: Prober {
         var tail = OutputTail(limit: self.plan.outputLimit)
         var search: HTTPExpectation.Search = self.target.expectation.search
         do {
-            for try await buffer in response.body {
-                tail.append(buffer.readableBytesView)
-                search.read(buffer.readableBytesView)
+            try await Self.read(response) { piece in
+                tail.append(piece)
+                search.read(piece)
             }
         } catch {
             // The status has been received. An interrupted or endless body does not change it.
@@ -123,6 +131,31 @@ struct HTTPProber: Prober {
         return ProbeResult(
             status: lacksText ? .critical : status, output: "\(self.title): \(result) Output: \(tail.text)",
             isRelayed: response.headers.contains(name: "x-envoy-upstream-service-time"))
+    }
+
+    /// Passes the body on in pieces, unpacked.
+    private static func read(_ response: WebResponse, _ take: (ByteBufferView) -> Void) async throws {
+        guard response.headers.first(name: "Content-Encoding")?.asciiLowercased == "gzip" else {
+            for try await buffer in response.body { take(buffer.readableBytesView) }
+            return
+        }
+        var (reader, left): (GzipReader?, Int) = (GzipReader(), Self.unpackedMax)
+        for try await buffer in response.body {
+            var input: [UInt8] = Array(buffer.readableBytesView)
+            while !input.isEmpty, let member = reader {
+                member.feed(input)
+                while let piece = try member.next() {
+                    take(ByteBuffer(bytes: piece).readableBytesView)
+                    left -= piece.count
+                    if left <= 0 { return }
+                }
+                guard member.isAtEnd else { break }
+                // A body may consist of several members (RFC 1952 §2.2).
+                (input, reader) = (member.rest, GzipReader())
+                left -= 1024
+                if left <= 0 { return }
+            }
+        }
     }
 
     /// Why a request got no response, in words that fit after the URL.

@@ -2,6 +2,7 @@ import Glibc
 import NIOCore
 import NIOPosix
 import Sockets
+import Threads
 import Units
 
 /// Passing when a connection can be established. With `tls`, the handshake must also succeed.
@@ -64,7 +65,10 @@ struct TCPProber: Prober {
             let channel = try await ClientBootstrap(group: loop)
                 .connectTimeout(self.plan.timeout.timeAmount)
                 .channelInitializer { channel in
-                    channel.eventLoop.makeCompletedFuture { try client?.secure(channel, promise: secured) }
+                    channel.eventLoop.makeCompletedFuture {
+                        try FileReserve.requests.demandRoom()
+                        try client?.secure(channel, promise: secured)
+                    }
                 }
                 .connect(toHost: self.target.address.host, port: self.target.address.port).get()
             if channel.hasReachedItself {
@@ -153,6 +157,7 @@ enum ConnectFailure {
         case EHOSTUNREACH: "no route to host"
         case ENETUNREACH: "network is unreachable"
         case ECONNRESET: "connection reset by peer"
+        case EMFILE: "too many open files"
         case ETIMEDOUT: "connection timed out"
         default: error.description
         }

@@ -2,6 +2,7 @@ import Glibc
 import NIOCore
 import NIOPosix
 import Sockets
+import Threads
 import Units
 
 /// Sends an empty datagram. Critical when the target rejects it. Passing when there is a response, and also when there
@@ -78,6 +79,7 @@ struct UDPProber: Prober {
             let channel = try await DatagramBootstrap(group: loop)
                 .channelInitializer { channel in
                     channel.eventLoop.makeCompletedFuture {
+                        try FileReserve.requests.demandRoom()
                         try channel.pipeline.syncOperations.addHandler(AnswerWaiter(promise: answered))
                     }
                 }

@@ -10,6 +10,10 @@ public enum FileReserve: Int, Sendable {
     case httpClients = 75
     /// All connections of clients: HTTP, DNS and xDS.
     case clients = 80
+    /// Health checks wait.
+    case checks = 85
+    /// This node's own requests to services and other programs.
+    case requests = 88
     /// Connections of other nodes.
     case nodes = 90
 
@@ -21,6 +25,11 @@ public enum FileReserve: Int, Sendable {
         if next < 0 { return errno == EMFILE }
         close(next)
         return Int(next) >= Self.limit / 100 * self.rawValue + Self.limit % 100 * self.rawValue / 100
+    }
+
+    /// Throws what the system throws at the limit itself, while the reserve is reached.
+    public func demandRoom() throws(IOError) {
+        if self.isReached { throw IOError(errnoCode: EMFILE, reason: "socket") }
     }
 
     /// Adds the handler that closes new connections at once while the reserve is reached. Call this on the listener's event loop.

@@ -74,6 +74,24 @@ import Units
         try await server.close()
     }
 
+    @Test func aCommonNameAloneIsNoName() async throws {
+        let (der, key) = try selfSignedPair("web.internal", hasNames: false)
+        let certificate = try NIOSSLCertificate(bytes: der, format: .der)
+        let server = try await TestWebServer(
+            tls: .makeServerConfiguration(
+                certificateChain: [.certificate(certificate)],
+                privateKey: .privateKey(try NIOSSLPrivateKey(bytes: key, format: .der))))
+        let tls = ProbeTLS(serverName: "web.internal", credentials: try ProbeCredentials(authorities: [certificate]))
+        let probes: [any Probe] = [
+            HTTPProbe(url: "https://127.0.0.1:\(server.port)/ok", tls: tls),
+            TCPProbe(host: "127.0.0.1", port: server.port, tls: tls),
+        ]
+        for probe in probes {
+            #expect(await self.report(.probe(probe))?.output.hasSuffix("not valid for web.internal") == true)
+        }
+        try await server.close()
+    }
+
     @Test func aKeyOfAnotherCertificateIsRefused() throws {
         let (one, other) = (try selfSignedPair("one"), try selfSignedPair("other"))
         let certificate = try NIOSSLCertificate(bytes: one.certificate, format: .der)
@@ -125,13 +143,14 @@ func selfSigned(_ name: String) throws -> TLSConfiguration {
 
 /// Returns a self-signed certificate and its key, both in DER. The certificate also names the address that tests
 /// connect to.
-func selfSignedPair(_ name: String) throws -> (certificate: [UInt8], key: [UInt8]) {
+func selfSignedPair(_ name: String, hasNames: Bool = true) throws -> (certificate: [UInt8], key: [UInt8]) {
     let key = PrivateKey.generate()
     let subject = DistinguishedName([.commonName(name)])
     // Valid from 2020 to 2100, so that the test does not depend on its date.
     let certificate = try Certificate(
         subject: subject, publicKey: key.publicKey, serialNumber: [1], notBefore: 1_577_836_800,
-        notAfter: 4_102_444_800, extensions: [.names([.dns(name), .other(kind: 7, [127, 0, 0, 1])])], issuer: subject,
+        notAfter: 4_102_444_800, extensions: hasNames ? [.names([.dns(name), .other(kind: 7, [127, 0, 0, 1])])] : [],
+        issuer: subject,
         issuerKey: key)
     return (certificate.der, key.der)
 }

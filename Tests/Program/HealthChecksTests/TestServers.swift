@@ -1,3 +1,4 @@
+import Gzip
 import HealthChecks
 import Logging
 import NIOCore
@@ -49,7 +50,7 @@ final class SeenRequests: Sendable {
     func add(_ request: TestWebServer.Request) { self.requests.withLock { $0.append(request) } }
 }
 
-private final class TestWebHandler: ChannelInboundHandler {
+final class TestWebHandler: ChannelInboundHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundOut = HTTPServerResponsePart
     private let seen: SeenRequests
@@ -83,13 +84,20 @@ private final class TestWebHandler: ChannelInboundHandler {
             status = .found
             headers.add(name: "Location", value: "/ok")
         case "/long": body = String(repeating: "x", count: 10_000) + "the end"
+        case "/huge": body = String(repeating: "x", count: 3_000_000) + "the end"
         default: body = "fine"
         }
-        headers.add(name: "Content-Length", value: "\(body.utf8.count)")
+        var bytes = ByteBuffer(string: body)
+        if self.request.uri == "/packed" {
+            headers.add(name: "Content-Encoding", value: "gzip")
+            let members: [ByteBuffer] = ["one, ", "two"].compactMap { GzipWriter.pack(ByteBuffer(string: $0)) }
+            bytes = ByteBuffer(bytes: members.flatMap(\.readableBytesView))
+        }
+        headers.add(name: "Content-Length", value: "\(bytes.readableBytes)")
         context.write(
             self.wrapOutboundOut(.head(HTTPResponseHead(version: .http1_1, status: status, headers: headers))),
             promise: nil)
-        context.write(self.wrapOutboundOut(.body(.byteBuffer(ByteBuffer(string: body)))), promise: nil)
+        context.write(self.wrapOutboundOut(.body(.byteBuffer(bytes))), promise: nil)
         context.writeAndFlush(self.wrapOutboundOut(.end(nil)), promise: nil)
     }
 }
