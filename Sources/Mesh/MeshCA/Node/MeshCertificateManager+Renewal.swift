@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import JSON
 import Logging
 import Units
 
@@ -223,12 +224,16 @@ extension MeshCertificateManager {
             guard left <= cached.life / 5 else { continue }
             if let last = entry.lastWarning, now.rawValue - last.rawValue < max(60, cached.life / 20) { continue }
             self.entries[name]?.lastWarning = now
+            let reason: String =
+                entry.error.map { "\($0)" }
+                ?? "a new one is on its way. If this repeats, compare the clocks of this machine and of the servers"
             self.logger.warning(
                 left > 0
                     ? "a service's mesh certificate expires soon and could not be renewed"
                     : "a service's mesh certificate has expired: other services refuse its connections",
                 metadata: [
-                    "service": "\(name)", "seconds": "\(left)", "reason": "\(entry.error.map { "\($0)" } ?? "-")",
+                    "service": "\(name)", "reason": "\(reason)",
+                    "expiry": "\(RFC3339.format(second: Int(cached.leaf.notAfter.rawValue)))",
                 ])
         }
     }
