@@ -148,7 +148,7 @@ struct ServiceFiles {
                 fileURLWithPath: target, relativeTo: URL(fileURLWithPath: from).deletingLastPathComponent())
             return self.links.append((to, self.translated(absolute.absoluteURL.standardized.path)))
         }
-        var bytes: [UInt8] = try await self.machine.agent.asOwner { try UserFiles.read(from) }
+        var bytes: [UInt8] = try await self.machine.agent.asOwner { try UserFiles.read(from, atMost: 1 << 30) }
         let isState: Bool = to.hasPrefix("\(self.data)/")
         if isState ? from == self.machine.folder.joinFile : to.hasSuffix(".hcl") || to.hasSuffix(".json") {
             let copy: (text: String, isParsed: Bool)? = String(validating: bytes, as: UTF8.self).map(
@@ -161,7 +161,7 @@ struct ServiceFiles {
         }
         if !isState { self.warnOfManagementToken(in: bytes, of: to) }
         // An interrupted run may have written it.
-        if FileManager.default.fileExists(atPath: to), try UserFiles.read(to) != bytes {
+        if FileManager.default.fileExists(atPath: to), try UserFiles.read(to, atMost: 1 << 30) != bytes {
             throw CommandFailure("\(to) exists: move it aside")
         }
         self.created.append(to)

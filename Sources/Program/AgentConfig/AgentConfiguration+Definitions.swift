@@ -116,14 +116,6 @@ extension AgentConfiguration {
         self.watches.append(watch)
     }
 
-    /// Returns the services that a file defines, in the API's form. All keys of the file are checked as at an agent's start.
-    public static func services(in document: HCLValue, file: String) throws(AgentConfigurationError) -> [HCLValue] {
-        var cleaner = ConfigurationCleaner(source: .file(file))
-        _ = cleaner.clean(document)
-        if let problem = cleaner.problems.first { throw problem }
-        return cleaner.services.map { $0.value.placed }
-    }
-
     private func service(
         _ definition: ConfigurationReader.Definition
     ) throws(AgentConfigurationError) -> ServiceDefinition {

@@ -62,7 +62,8 @@ struct ConfigurationReader {
             return
         }
         let bytes: [UInt8]
-        do { bytes = try OpenFile(reading: path).readToEnd(atMost: 1 << 30) } catch { throw Self.failure(error) }
+        // The parser takes 4 MiB, and a file in UTF-16 has twice as many.
+        do { bytes = try OpenFile(reading: path).readToEnd(atMost: 16 << 20) } catch { throw Self.failure(error) }
         try self.read(bytes, syntax: syntax, name: path)
     }
 

@@ -127,7 +127,9 @@ enum AuthorityFiles {
                 (path, files) = (file, [try UserFiles.pem(file)])
             case .folder(let folder):
                 // A folder may contain other files, too.
-                let all = try Folder.files(in: folder).map(UserFiles.read)
+                let all: [[UInt8]] = try Folder.files(in: folder).map { file throws(FileFailure) in
+                    try OpenFile(reading: file).size ?? 0 > UserFiles.bytesMax ? [] : try UserFiles.read(file)
+                }
                 (path, files) = (folder, all.compactMap { try? PlainText.pem($0) })
             }
             texts = files.map { String(decoding: $0, as: UTF8.self) }

@@ -53,7 +53,11 @@ public enum Arguments {
         let verb = self.dataVerbs.first { arguments.starts(with: $0) } ?? []
         var result = verb
         var rest = arguments.dropFirst(verb.count)
-        while let argument = rest.popFirst() {
+        while var argument = rest.popFirst() {
+            // In Consul, this flag takes a value.
+            if ["-passingonly", "--passingonly"].contains(argument), rest.first.flatMap(self.truth) != nil {
+                argument += "=" + rest.removeFirst()
+            }
             if argument == "--" { return result + [argument] + rest }
             guard self.isFlag(argument) else {
                 if !verb.isEmpty { return result + ["--", argument] + rest }

@@ -20,19 +20,29 @@ public enum Output {
     private static let bold: String = "\u{1B}[1m"
     private static let plain: String = "\u{1B}[0m"
 
+    /// All text for a terminal passes here.
     private static func withoutControls(_ text: String, but marks: ArraySlice<String> = []) -> String {
-        guard let mark = marks.first else { return text.printable(with: "?", keeping: "\n\t") }
+        guard let mark = marks.first else {
+            return text.replacing("\r\n", with: "\n").printable(with: "?", keeping: "\n\t")
+        }
         return text.split(separator: mark, omittingEmptySubsequences: false)
             .map { self.withoutControls(String($0), but: marks.dropFirst()) }.joined(separator: mark)
     }
 
-    public static func bytes(_ bytes: [UInt8]) { write(bytes) }
-
-    public static func error(_ text: String) {
-        self.errorBytes(self.withoutControls(PlainText.showingSpaces(in: Secret.hidingShapes(in: text))) + "\n")
+    /// Other readers than a terminal get each byte as it is.
+    public static func bytes(_ bytes: [UInt8]) {
+        write(self.isTerminal ? Array(self.withoutControls(String(decoding: bytes, as: UTF8.self)).utf8) : bytes)
     }
 
-    static func errorBytes(_ text: String) { _ = OpenFile.write(Array(text.utf8), to: 2) }
+    public static func error(_ text: String) {
+        self.prompt(PlainText.showingSpaces(in: Secret.hidingShapes(in: text)) + "\n")
+    }
+
+    /// Writes to standard error, without a line end.
+    /// - Parameter replacesLine: the text takes the place of the terminal's present line.
+    static func prompt(_ text: String, replacesLine: Bool = false) {
+        _ = OpenFile.write(Array(((replacesLine ? "\r\u{1B}[K" : "") + self.withoutControls(text)).utf8), to: 2)
+    }
 
     private static let refusal = Mutex<Int32?>(nil)
 

@@ -11,7 +11,7 @@ public enum Progress {
 
     /// Overwrites the line of the last call. "" removes it.
     public static func show(_ text: String) {
-        if self.isWatched { Output.errorBytes("\r\u{1B}[K" + text) }
+        if self.isWatched { Output.prompt(text, replacesLine: true) }
     }
 }
 
@@ -30,10 +30,10 @@ public struct TransferProgress {
         guard Progress.isWatched, self.last.duration(to: .now) > .milliseconds(200) else { return }
         self.last = .now
         let share = self.total.map { " (\(100 * self.bytes / max($0, 1)) %)" } ?? ""
-        Output.errorBytes("\r\(self.what): \(self.bytes / 1024) KiB\(share)")
+        Progress.show("\(self.what): \(self.bytes / 1024) KiB\(share)")
     }
 
     public func finish() {
-        if Progress.isWatched, self.bytes > 0 { Output.errorBytes("\r\u{1B}[K") }
+        if self.bytes > 0 { Progress.show("") }
     }
 }

@@ -11,11 +11,11 @@ public enum Question {
 
     /// True only for the answer `yes`. Ten minutes without an answer count as a no.
     public static func isAgreed(_ question: String) -> Bool {
-        Output.errorBytes(question)
+        Output.prompt(question)
         var input = pollfd(fd: 0, events: Int16(POLLIN), revents: 0)
         guard poll(&input, 1, 600_000) == 1, let line = try? OpenFile.standardInput.read(upTo: 256), !line.isEmpty
         else {
-            Output.errorBytes("\n")
+            Output.prompt("\n")
             return false
         }
         return String(decoding: line, as: UTF8.self).lowercased().split(whereSeparator: \.isWhitespace) == ["yes"]

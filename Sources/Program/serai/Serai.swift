@@ -47,6 +47,12 @@ public struct Serai: AsyncParsableCommand {
         }
         let arguments = Array(CommandLine.arguments.dropFirst())
         GroupGuard.serve(arguments, grace: LockedChild.grace)
+        if ProcessFiles.areForeign {
+            Output.error(
+                "Error! /proc belongs to another PID namespace. Mount its own (unshare --mount-proc), "
+                    + "or enter both namespaces (nsenter --pid --mount)")
+            leave(1)
+        }
         leave(Output.ending(await invoke(arguments)))
     }
 

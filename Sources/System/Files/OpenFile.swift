@@ -69,9 +69,10 @@ public final class OpenFile: Sendable {
         }
     }
 
-    /// Does not rely on the size, so that pipes work, too.
+    /// A regular file that is too large is not read. Pipes work, too.
     /// - Throws: `EFBIG` if there are more bytes than `most`.
     public func readToEnd(atMost most: Int = .max) throws(FileFailure) -> [UInt8] {
+        if self.size ?? 0 > most { throw FileFailure("read", self.path, EFBIG) }
         var bytes: [UInt8] = []
         while bytes.count <= most {
             let piece: [UInt8] = try self.read(upTo: 64 * 1024)

@@ -18,6 +18,10 @@ struct ArgumentTests {
         #expect(Arguments.normalised(["kv", "get", "-recurse=true", "a"]) == ["kv", "get", "--recurse", "a"])
         #expect(Arguments.normalised(["kv", "get", "-recurse=F", "a"]) == ["kv", "get", "a"])
         #expect(Arguments.normalised(["kv", "get", "-separator=true", "a"]) == ["kv", "get", "--separator=true", "a"])
+        for (value, flags) in [(["true"], ["--passingonly"]), (["false"], []), ([], ["--passingonly"])] {
+            let words: [String] = ["watch", "-passingonly"] + value + ["handler"]
+            #expect(Arguments.normalised(words) == ["watch"] + flags + ["--", "handler"])
+        }
         #expect(Arguments.normalised(["debug", "-archive=false"]) == ["debug", "--no-archive"])
     }
 

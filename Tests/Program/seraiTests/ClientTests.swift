@@ -50,6 +50,16 @@ struct ServiceFileTests {
         #expect(throws: (any Error).self) { try ServiceFile.definitions(Array(text.utf8), file: "x.json") }
     }
 
+    @Test func aCheckBesideItsServiceGoesWithIt() throws {
+        func read(_ fields: String) throws -> [String] {
+            let text: String = "service {\n name = \"web\"\n id = \"w1\"\n}\ncheck {\n name = \"up\"\n \(fields)\n}"
+            return try ServiceFile.definitions(Array(text.utf8), file: "web.hcl").map(\.json)
+        }
+        #expect(
+            try read(#"service_id = "w1""#) == [#"{"Checks":[{"CheckID":"up","Name":"up"}],"ID":"w1","Name":"web"}"#])
+        for other in ["", #"service_id = "web""#] { #expect(throws: (any Error).self) { try read(other) } }
+    }
+
     @Test func aMisspeltKeyIsNamed() {
         do {
             _ = try ServiceFile.definitions(Array(#"{"service": {"name": "web", "prot": 80}}"#.utf8), file: "x.json")

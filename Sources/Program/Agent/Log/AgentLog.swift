@@ -3,6 +3,7 @@ import Glibc
 import JSON
 import Logging
 import Synchronization
+import Units
 import WebClient
 
 /// Writes log lines to the `LogOutputs`. The format is the same as Consul's:
@@ -67,7 +68,7 @@ struct AgentLog: LogHandler {
         for (key, value) in fields {
             let needsQuotes =
                 value.isEmpty || value.utf8.contains { $0 <= 0x20 || $0 == UInt8(ascii: "\"") || $0 == 0x7F }
-            line += " \(key)=" + (needsQuotes ? "\"\(LogText.oneLine(value, quoted: true))\"" : value)
+            line += " \(key)=" + (needsQuotes ? "\"\(LogText.oneLine(value, quoted: true))\"" : LogText.oneLine(value))
         }
         return line
     }
@@ -128,7 +129,7 @@ public enum LogText {
             default: line.unicodeScalars.append(scalar)
             }
         }
-        return line
+        return line.printable(with: "?", keeping: "\t")
     }
 }
 

@@ -20,17 +20,25 @@ struct ServicesCommand: AsyncParsableCommand {
 public enum ServiceFile {
     /// Reads one file, or every file in a folder. A file contains `{"service": {…}}` or `{"services": [{…}]}` in JSON
     /// or HCL. Keys may be in snake_case or in the API's spelling.
-    public static func definitions(_ path: String) throws -> [HCLValue] {
-        let files = Folder.exists(path) ? try self.files(in: path) : [path]
-        let found = try files.flatMap { try self.services(self.read($0), file: $0) }
-        if found.isEmpty { throw CommandFailure("Error reading \(path): no service in it") }
-        return found
+    public static func definitions(_ path: String, withChecks: Bool = true) throws -> [HCLValue] {
+        var found = FileServices()
+        for file in Folder.exists(path) ? try self.files(in: path) : [path] {
+            try self.add(self.read(file), file: file, to: &found)
+        }
+        return try self.definitions(of: found, in: path, withChecks: withChecks)
     }
 
     public static func definitions(_ bytes: [UInt8], file: String) throws -> [HCLValue] {
-        let found = try self.services(bytes, file: file)
-        if found.isEmpty { throw CommandFailure("Error reading \(file): no service in it") }
-        return found
+        var found = FileServices()
+        try self.add(bytes, file: file, to: &found)
+        return try self.definitions(of: found, in: file, withChecks: true)
+    }
+
+    private static func definitions(of found: FileServices, in path: String, withChecks: Bool) throws -> [HCLValue] {
+        if found.count == 0 { throw CommandFailure("Error reading \(path): no service in it") }
+        do { return withChecks ? try found.withChecks() : found.asWritten } catch {
+            throw CommandFailure("Error reading \(error)")
+        }
     }
 
     private static func files(in folder: String) throws -> [String] {
@@ -55,8 +63,8 @@ public enum ServiceFile {
         }
     }
 
-    /// Returns an empty list when the file has only other agent settings.
-    private static func services(_ bytes: [UInt8], file: String) throws -> [HCLValue] {
+    /// The file may have only other agent settings.
+    private static func add(_ bytes: [UInt8], file: String, to found: inout FileServices) throws {
         let document: HCLValue
         do throws(HCLError) {
             document = try HCLDocument.parse(bytes, syntax: file.hasSuffix(".json") ? .json : .hcl, file: file)
@@ -64,7 +72,7 @@ public enum ServiceFile {
             throw CommandFailure("Error reading \(error)")
         }
         do throws(AgentConfigurationError) {
-            return try AgentConfiguration.services(in: document, file: file)
+            try found.add(document, file: file)
         } catch {
             throw CommandFailure("Error reading \(error)")
         }
@@ -196,7 +204,7 @@ struct ServicesDeregister: AsyncParsableCommand {
             throw CommandFailure("Service deregistration requires arguments or -id, not both.")
         }
         for file in self.files {
-            for definition in try ServiceFile.definitions(file) {
+            for definition in try ServiceFile.definitions(file, withChecks: false) {
                 guard let id = definition.text(ofField: "id") ?? definition.text(ofField: "name") else {
                     throw CommandFailure("Error reading \(file): a service has neither id nor name")
                 }

@@ -35,11 +35,11 @@ enum KVPath {
 
     /// The argument is `@file`, `-` for standard input, or the text itself.
     /// - Parameter isText: false for a raw value, which keeps every byte.
-    static func data(_ argument: String, isText: Bool) throws -> [UInt8] {
+    static func data(_ argument: String, isText: Bool, atMost most: Int = UserFiles.bytesMax) throws -> [UInt8] {
         guard argument == "-" || argument.hasPrefix("@") else { return Array(argument.utf8) }
         let path = argument == "-" ? argument : String(argument.dropFirst())
         do throws(FileFailure) {
-            if isText { return Array(try UserFiles.text(path).utf8) }
+            if isText { return Array(try UserFiles.text(path, atMost: most).utf8) }
             return argument == "-" ? try UserFiles.standardInput() : try UserFiles.read(path)
         } catch {
             throw CommandFailure("Error! Failed to read file: \(error.text)")
@@ -278,7 +278,8 @@ struct KVImport: AsyncParsableCommand {
 
     func run() async throws {
         let argument = try KVPath.one(self.arguments, what: "DATA", emptyAllowed: false)
-        let items: [ExportedKey] = try ExportedKey.all(in: try KVPath.data(argument, isText: true))
+        // The export of the largest state that a backup holds has about 1.4 GiB.
+        let items: [ExportedKey] = try ExportedKey.all(in: try KVPath.data(argument, isText: true, atMost: 2 << 30))
         let client = try self.api.client()
         for item in items {
             let key = self.prefix.isEmpty ? item.key : self.prefix + (self.prefix.hasSuffix("/") ? "" : "/") + item.key
