@@ -40,7 +40,10 @@ NAMES = [
     "none.query.consul A",
 ]  # fmt: skip
 #: The responses that differ by design, and why.
-INTENDED = {f"GET {API}&stale, local token": "the datacenter that is asked checks the token"}
+INTENDED = {
+    f"GET {API}&stale, local token": "the datacenter that is asked checks the token",
+    "PUT config?dc=nowhere": "a write for an unknown datacenter is refused",
+}
 #: Of these fields, only the type counts.
 VARYING = re.compile(r"(Index|Hash|LastContact|LastSuccess|LastError)$")
 

@@ -26,6 +26,7 @@ private struct WireCaller: Codable {
     var parts: [Part]
     /// See `Caller.far`.
     var far: [String: [Part]]?
+    var rightsIndex: UInt64?
 }
 
 extension Caller {
@@ -37,11 +38,17 @@ extension Caller {
     }
 
     /// The caller with all rules, for client agents.
-    public var wire: [UInt8] {
+    public var wire: [UInt8] { self.encoded(rightsIndex: self.rightsIndex == 0 ? nil : self.rightsIndex) }
+
+    /// Equal for the same token with the same rights, on nodes of all versions.
+    public var comparedWire: [UInt8] { self.encoded(rightsIndex: nil) }
+
+    private func encoded(rightsIndex: UInt64?) -> [UInt8] {
         let wire = WireCaller(
             isAnonymous: self.kind == .anonymous, accessor: self.accessor, label: self.label,
             method: self.method, expiration: self.expiration, defaultPolicy: self.rights.defaultPolicy.rawValue,
-            parts: self.wireParts, far: self.far.isEmpty ? nil : self.far.mapValues(\.wireParts))
+            parts: self.wireParts, far: self.far.isEmpty ? nil : self.far.mapValues(\.wireParts),
+            rightsIndex: rightsIndex)
         // Equal callers must give equal bytes, because agents compare them.
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
@@ -68,7 +75,7 @@ extension Caller {
         self.init(
             wire.isAnonymous ? .anonymous : .token, accessor: wire.accessor, label: wire.label,
             method: wire.method ?? "", expiration: wire.expiration,
-            rights: rights, farRights: far)
+            rights: rights, farRights: far, rightsIndex: wire.rightsIndex ?? 0)
     }
 }
 

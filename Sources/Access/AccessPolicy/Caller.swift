@@ -31,11 +31,14 @@ public final class Caller: Sendable {
     public let catalogRights: [UInt8]
     /// The same caller in other datacenters, by their names; "" stands for all others. Empty if its rights are the same everywhere.
     public let far: [String: Caller]
+    /// The index of the last change of the token's rights in this datacenter; 0 if they are still its first ones.
+    public let rightsIndex: UInt64
 
     public init(
         _ kind: Kind, accessor: String = "", label: String = "", method: String = "", expiration: UInt64? = nil,
-        rights: AccessRights, farRights: [String: AccessRights] = [:]
+        rights: AccessRights, farRights: [String: AccessRights] = [:], rightsIndex: UInt64 = 0
     ) {
+        self.rightsIndex = rightsIndex
         self.far =
             farRights.isEmpty
             ? [:]

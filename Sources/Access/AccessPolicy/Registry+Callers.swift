@@ -36,6 +36,18 @@ extension Registry {
         return sources.lastChange
     }
 
+    /// See `Caller.rightsIndex`. A restore is no change of rights: it begins another history.
+    public func rightsIndex(of token: AccessToken) -> UInt64 {
+        let last: UInt64 = self.lastAccessChange(ofToken: token.id)
+        let first: UInt64 = token.id == ReservedID.anonymous ? 0 : token.createIndex
+        return last > max(first, self.restoreIndex) && last <= self.shownIndex ? last : 0
+    }
+
+    /// Tokens and roles are shown with the names of their policies and roles, and a token ends with its auth method.
+    public var sharedAccessChanges: Answer<Void> {
+        Answer(value: (), index: self.sharedAccessIndex, watch: ViewTopic.documents(kinds: Self.rightsKinds).watch)
+    }
+
     /// A token's rights in other datacenters, in the form of `Caller.far`.
     public func accessRights(
         of token: AccessToken, outside home: String, defaultPolicy: AccessRights.DefaultPolicy,
@@ -63,10 +75,13 @@ extension Registry {
 }
 
 extension Caller {
-    public convenience init(_ token: AccessToken, rights: AccessRights, farRights: [String: AccessRights] = [:]) {
+    public convenience init(
+        _ token: AccessToken, rights: AccessRights, farRights: [String: AccessRights] = [:], rightsIndex: UInt64 = 0
+    ) {
         self.init(
             token.id == ReservedID.anonymous ? .anonymous : .token, accessor: token.id, label: token.label,
-            method: token.method, expiration: token.expirationTime, rights: rights, farRights: farRights)
+            method: token.method, expiration: token.expirationTime, rights: rights, farRights: farRights,
+            rightsIndex: rightsIndex)
     }
 
     /// Opens the agent's own routes, and shows the nodes that it knows.

@@ -215,7 +215,7 @@ public final class ServerCallers: CallerDirectory {
         let farRights: [String: AccessRights] = registry.accessRights(
             of: stored, outside: self.cluster.identity.datacenter, defaultPolicy: self.settings.defaultPolicy,
             rules: { self.rules(of: $0) })
-        let caller = Caller(stored, rights: rights, farRights: farRights)
+        let caller = Caller(stored, rights: rights, farRights: farRights, rightsIndex: registry.rightsIndex(of: stored))
         let entry = Entry(caller, stored, in: registry)
         self.state.withLock { $0.callers[mark] = entry }
         return caller

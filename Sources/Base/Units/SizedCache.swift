@@ -33,6 +33,8 @@ public struct SizedCache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         self.bytes += bytes
     }
 
+    public mutating func remove(_ key: Key) { self.bytes -= self.entries.removeValue(forKey: key)?.bytes ?? 0 }
+
     /// Removes the entries that nobody has asked for since the last call.
     public mutating func removeUnused() {
         self.remove { entry, _ in !entry.isUsed }

@@ -22,6 +22,8 @@ extension AgentLink: NodeAPI, RequestForwarder {
         }
     }
 
+    public var isAway: Bool { self.state.withLock { $0.core.isAway } }
+
     private var isStopping: Bool { self.state.withLock { $0.isStopping || $0.hasGivenUp } }
 
     public func propose(
@@ -185,7 +187,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
         var first = first
         while true {
             // A resolver that gets a failure at once can ask another name server in time.
-            if case .dns = request.kind, self.state.withLock({ $0.core.isAway }) { throw self.withoutServer }
+            if case .dns = request.kind, self.isAway { throw self.withoutServer }
             var outcome = first
             first = nil
             if outcome == nil, let (pool, server) = self.server(for: request) {

@@ -139,6 +139,9 @@ public protocol HTTPForwarder: AnyObject, Sendable {
 
 /// Forwards whole requests from a client agent to a server.
 public protocol RequestForwarder: HTTPForwarder {
+    /// True once the agent knows that no server can be reached. A request would only wait for one, and then fail.
+    var isAway: Bool { get }
+
     /// The fast path of `forward` without a task. `completion` is called once on any thread and must return quickly.
     func forward(
         _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds,
@@ -158,6 +161,8 @@ public protocol RequestForwarder: HTTPForwarder {
 }
 
 extension RequestForwarder {
+    public var isAway: Bool { false }
+
     public func noteWriter(_ token: String, from sender: TokenSender) async {}
 
     /// Forwards one of the agent's own requests. Only reads are sent again.

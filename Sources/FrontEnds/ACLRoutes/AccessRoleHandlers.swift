@@ -12,7 +12,7 @@ enum AccessRoleHandlers {
         return try await api.read(
             request,
             { registry in
-                registry.accessRoles().map { roles in
+                registry.accessRoles().following(registry.sharedAccessChanges).map { roles in
                     var names = AccessNames(registry)
                     return roles.filter { policy.isEmpty || $0.grants.policies.contains(policy) }
                         .map { ShownRole($0, &names) }
@@ -44,7 +44,7 @@ enum AccessRoleHandlers {
         try await api.read(
             request,
             { registry in
-                find(registry).map { role in
+                find(registry).following(registry.sharedAccessChanges).map { role in
                     var names = AccessNames(registry)
                     return role.map { ShownRole($0, &names) }
                 }

@@ -19,7 +19,7 @@ enum AccessTokenHandlers {
         return try await api.read(
             request,
             { registry in
-                registry.accessTokens().map { tokens in
+                registry.accessTokens().following(registry.sharedAccessChanges).map { tokens in
                     let found = tokens.filter { token in
                         !token.isExpired(at: now) && (policy.isEmpty || token.grants.policies.contains(policy))
                             && (role.isEmpty || token.roles.contains(role))
@@ -69,7 +69,7 @@ enum AccessTokenHandlers {
             var names = AccessNames(registry)
             let shown = ShownToken(token, &names)
             let expansion = isExpanded ? AccessExpansion(token, registry, &names, api) : nil
-            return answer.map { _ in Shown((shown, expansion)) }
+            return answer.following(registry.sharedAccessChanges).map { _ in Shown((shown, expansion)) }
         }
         return try await api.read(request, query) { found, mark in
             .json(request, mark: mark, capacity: 512) { writer in

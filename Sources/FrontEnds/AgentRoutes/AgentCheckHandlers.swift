@@ -46,6 +46,7 @@ struct AgentCheckHandlers {
         if definition.name.isEmpty { throw APIError(400, "Missing check name") }
         if !definition.hasValidStatus { throw APIError(400, "Bad check status") }
         if let problem = definition.validate() { throw APIError(400, "Invalid check: \(problem)") }
+        if definition.isScript { try api.admitScript(of: request) }
         if !request.isUnasked, definition.token.isEmpty { definition.token = request.token }
         let lost: [String] = await self.agent.checksLost(to: [definition])
         let response: APIResponse = try await api.change(

@@ -30,14 +30,18 @@ public struct AgentRoutes {
     private var nodeRoutes: [Route] {
         [
             Route(
-                .get, "/v1/agent/self", self.node.description, of: .agent, needs: .here(.read, .agent),
+                .get, "/v1/agent/self", self.node.description, of: .agent, takes: .anyDatacenter,
+                needs: .here(.read, .agent),
                 answeredBy: .thisNode),
             Route(
                 .get, "/v1/agent/top", TopHandlers.top, of: .agent, needs: .here(.read, .agent), answeredBy: .thisNode),
             Route(.get, "/v1/agent/ready", self.process.ready, of: .status, needs: .free, answeredBy: .thisNode),
-            Route(.get, "/v1/agent/version", self.node.version, of: .agent, needs: .free, answeredBy: .thisNode),
             Route(
-                .get, "/v1/agent/members", self.node.members, of: .agent, needs: .byContent, lists: .all(.node),
+                .get, "/v1/agent/version", self.node.version, of: .agent, takes: .anyDatacenter, needs: .free,
+                answeredBy: .thisNode),
+            Route(
+                .get, "/v1/agent/members", self.node.members, of: .agent, takes: .filter, needs: .byContent,
+                lists: .all(.node),
                 answeredBy: .serverOfAgent, traits: .sharesCalls),
             Route(
                 .get, "/v1/agent/metrics", self.metrics.metrics, of: .agent, needs: .here(.read, .agent),
@@ -78,7 +82,8 @@ public struct AgentRoutes {
     private var serviceRoutes: [Route] {
         [
             Route(
-                .get, "/v1/agent/services", self.services.list, of: .agent, needs: .byContent, lists: .all(.service),
+                .get, "/v1/agent/services", self.services.list, of: .agent, takes: .filter, needs: .byContent,
+                lists: .all(.service),
                 answeredBy: .thisNode),
             Route(
                 .get, "/v1/agent/service/*", self.services.one, of: .agent, needs: .byContent, answeredBy: .thisNode),
@@ -107,7 +112,8 @@ public struct AgentRoutes {
     private var checkRoutes: [Route] {
         [
             Route(
-                .get, "/v1/agent/checks", self.checks.list, of: .agent, needs: .byContent, lists: .localChecks,
+                .get, "/v1/agent/checks", self.checks.list, of: .agent, takes: .filter, needs: .byContent,
+                lists: .localChecks,
                 answeredBy: .thisNode),
             Route(
                 .put, "/v1/agent/check/register", self.checks.register, of: .agent, needs: .byContent,
@@ -133,7 +139,8 @@ public struct AgentRoutes {
     private var eventRoutes: [Route] {
         [
             Route(
-                .put, "/v1/event/fire/*", self.events.fire, of: .event, needs: .named(.write, .event), retry: .numbered),
+                .put, "/v1/event/fire/*", self.events.fire, of: .event, takes: .tag, needs: .named(.write, .event),
+                retry: .numbered),
             Route(
                 .get, NodePath.events, self.events.everywhere, of: .event, needs: .byContent, lists: .events,
                 audit: .internalCall, traits: [.repeatsBodies, .sharesCalls, .small]),

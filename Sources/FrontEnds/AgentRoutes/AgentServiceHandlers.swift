@@ -83,6 +83,7 @@ struct AgentServiceHandlers {
             return definition
         }
         if let problem = definition.validate() { throw APIError(400, problem) }
+        if definition.writtenChecks.contains(where: \.isScript) { try api.admitScript(of: request) }
         if !request.isUnasked, definition.token.isEmpty { definition.token = request.token }
         let replace = ["", "true"].contains(request.query.first("replace-existing-checks") ?? "no")
         var lost: [String] = await self.agent.checksLost(to: definition.writtenChecks)

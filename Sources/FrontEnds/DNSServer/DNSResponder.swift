@@ -125,6 +125,27 @@ public struct DNSResponder: Sendable {
         return far.target.topic?.at(far.place)
     }
 
+    /// Nil unless the packet asks for a prepared query, of any datacenter.
+    func preparedQuery(in packet: [UInt8]) -> DNSMessage? {
+        guard let query = self.question(in: packet), let domain = self.settings.zone(of: query.questions[0].name) else {
+            return nil
+        }
+        let labels: [String] = query.questions[0].name.labels(before: domain)
+        var target = DNSTarget(labels: labels, datacenter: self.settings.datacenter)
+        if case .unknown = target, let far = DNSTarget.far(labels: labels) { target = far.target }
+        if case .query = target { return query }
+        return nil
+    }
+
+    /// The records of an earlier response, as the answer to this query.
+    func repeating(_ earlier: DNSMessage, to query: DNSMessage, overTCP: Bool) -> [UInt8] {
+        var response: DNSMessage = self.frame(for: query, code: earlier.responseCode)
+        (response.authoritative, response.truncated) = (earlier.authoritative, earlier.truncated && !overTCP)
+        (response.answers, response.authority) = (earlier.answers, earlier.authority)
+        response.additional = earlier.additional
+        return self.encode(response, query: query, overTCP: overTCP, marksChoice: self.settings.marksLimitedAnswers)
+    }
+
     /// True if another datacenter may ask this: it names this one, and no view has its rows.
     func crossesLinks(_ packet: [UInt8]) -> Bool {
         guard let name = self.question(in: packet)?.questions[0].name, ReverseName(name) == nil,

@@ -221,7 +221,7 @@ extension DNSServer {
         guard job.rules.allowsStale, let topic = job.responder.topic(of: job.packet),
             topic.datacenter.map(self.knows(place:)) ?? true
         else {
-            return try await self.forward(job, through: forwarder)
+            return try await self.forwardOrRepeat(job, through: forwarder)
         }
         guard self.cluster.offersView(of: topic, to: job.asker.caller.at(topic.datacenter)),
             var view = try? await self.cluster.view(of: topic, timeout: self.listener.viewTimeout).view
@@ -245,6 +245,30 @@ extension DNSServer {
             return answer
         }
         return job.responder.finish(draft)
+    }
+
+    /// Asks a server. If that fails for a prepared query, its last answer is better than none.
+    private func forwardOrRepeat(_ job: Job, through forwarder: any RequestForwarder) async throws(ClusterError)
+        -> [UInt8]
+    {
+        guard job.rules.allowsStale, let query = job.responder.preparedQuery(in: job.packet) else {
+            return try await self.forward(job, through: forwarder)
+        }
+        let (question, asked): (DNSQuestion, Instant) = (query.questions[0], SystemClock.now())
+        let answer: [UInt8]
+        do throws(ClusterError) {
+            answer = try await self.forward(job, through: forwarder)
+        } catch {
+            guard
+                let last = self.lastQueries.answer(
+                    to: question, for: job.asker.caller, oldest: job.rules.maximumStaleness, at: SystemClock.now())
+            else { throw error }
+            return job.responder.repeating(last, to: query, overTCP: job.overTCP)
+        }
+        if let code = DNSMessage.header(of: answer)?.responseCode, code != .serverFailure {
+            self.lastQueries.keep(answer, to: question, for: job.asker.caller, asked: asked)
+        }
+        return answer
     }
 
     private func knows(place: String) -> Bool {

@@ -34,6 +34,7 @@ public final class DNSServer: Sendable {
     private let connections: Connections
     /// The virtual addresses that are being assigned, by the name of the service in lower case.
     let assignments: Mutex<[String: Task<ClusterError?, Never>]> = Mutex([:])
+    let lastQueries = LastQueryAnswers()
     private let state = Mutex(State())
 
     /// Lays this node's own registrations over the last known rows of a topic, if there are any. Nil if none belongs to the topic.
@@ -74,6 +75,7 @@ public final class DNSServer: Sendable {
         self.seed = seed
         self.wallTime = wallTime
         self.connections = Connections(limit: listener.maximumConnections)
+        cluster.observeHistory { [weak last = self.lastQueries] in last?.removeAll() }
     }
 
     /// Seeds that count up from a random start. Asking the system for each one would take 4 % of an answer's time.

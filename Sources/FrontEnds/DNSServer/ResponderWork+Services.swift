@@ -251,12 +251,12 @@ extension ResponderWork {
         return [(identity, PreparedAnswer.Item(data: data, additional: additional, host: host))]
     }
 
-    /// A weight of 0 means that the registration gave none, so it counts as 1. The weight is 0 only for critical
-    /// instances. They are returned only by queries that ignore their checks.
+    /// A passing weight of 0 means that the registration gave no weights, so both count as 1. Critical instances are
+    /// returned only by queries that ignore their checks.
     private func weight(of instance: ServiceHealth) -> UInt16 {
         switch instance.status {
         case .passing: UInt16(clamping: max(instance.service.weightPassing, 1))
-        case .warning: UInt16(clamping: max(instance.service.weightWarning, 1))
+        case .warning: instance.service.weightPassing == 0 ? 1 : UInt16(clamping: instance.service.weightWarning)
         case .critical: 0
         }
     }

@@ -126,17 +126,14 @@ public struct APIRequest: Sendable {
         !self.query.isEmpty && self.query.has("index") && (self.method.isRead || self.has(.blocksWithBody))
     }
 
-    /// Consul ignores the value of `recurse`. But a client that writes `false` means a single key.
-    public var deletesTree: Bool {
-        self.method == .delete && self.query.first("recurse").map { goBool($0.asciiLowercased) != false } ?? false
-    }
+    public var deletesTree: Bool { self.method == .delete && self.query.has("recurse") }
 
-    /// The target for Consul or another server. Consul and versions up to 0.5.0 delete a tree for any `recurse`.
+    /// The target for Consul or another server. Consul and older versions take `recurse=false` for a tree.
     public var forwardedTarget: String {
-        guard self.method == .delete, self.query.has("recurse"), !self.deletesTree,
-            let mark = self.target.utf8.firstIndex(of: UInt8(ascii: "?"))
-        else { return self.target }
-        return String(decoding: self.target.utf8[...mark], as: UTF8.self) + self.query.without("recurse").encoded
+        guard self.query.hadFalseFlag, let mark = self.target.utf8.firstIndex(of: UInt8(ascii: "?")) else {
+            return self.target
+        }
+        return String(decoding: self.target.utf8[...mark], as: UTF8.self) + self.query.encoded
     }
 
     public var acceptsText: Bool { self.accept.hasPrefix("text/plain") }

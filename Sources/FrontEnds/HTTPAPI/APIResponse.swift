@@ -19,6 +19,8 @@ public struct ReadHeaders: Sendable, Equatable {
     var namesBackend: Bool = false
     /// A hash of the rows if their index does not identify them, as that of another datacenter's next history. Else 0.
     var rowsHash: UInt64 = 0
+    /// The index of the rows, if `index` is higher for the sake of the caller's rights. Callers share bodies by this one.
+    var rowsIndex: UInt64?
     /// The cache result of a read with `?cached`. Nil for other reads.
     public var cache: Cache?
 
@@ -47,6 +49,10 @@ public struct ReadHeaders: Sendable, Equatable {
 extension ReadHeaders {
     public init(_ view: ReadView, index: UInt64) {
         self.init(index: index, knownLeader: view.knownLeader, lastContact: view.lastContact)
+    }
+
+    mutating func raiseIndex(to lowest: UInt64) {
+        if let index, index < lowest { (self.rowsIndex, self.index) = (index, lowest) }
     }
 }
 

@@ -42,6 +42,9 @@ public final class HTTPAPI: Sendable {
     public let requestTimes: RequestTimes
     let answerCache: AnswerCache
     let receivedBodies: ReceivedBodies
+    let lastResults: Mutex<SizedCache<[UInt8], LastResult>> = Mutex(SizedCache(limit: 8 << 20))
+    /// A client agent's views have had the time to get all changes up to this `Caller.rightsIndex`.
+    let settledRights: Atomic<UInt64> = Atomic(0)
     let heldAnswers: HeldAnswers = .init()
     let sharedReads: SharedReads
     let clients: ClientConnections
@@ -91,7 +94,11 @@ public final class HTTPAPI: Sendable {
         self.sharedReads = SharedReads { surroundings.now() }
         self.receivedBodies = ReceivedBodies(limit: ByteCount(settings.answerCacheSize.rawValue / 4))
         self.clients = ClientConnections(settings, logger: logger)
-        cluster.observeHistory { [weak cache = self.answerCache] in cache?.beginHistory(at: surroundings.now()) }
+        cluster.observeHistory { [weak self] in
+            self?.answerCache.beginHistory(at: surroundings.now())
+            self?.lastResults.withLock { $0 = SizedCache(limit: $0.limit) }
+            self?.settledRights.store(0, ordering: .relaxed)
+        }
     }
 
     /// Creates a listener for this API. Port 0 means any free port.

@@ -101,6 +101,8 @@ struct RequestHeaders: Sendable {
     /// `Last-Event-ID` from a client that reconnects to a stream.
     var lastEventID = ""
     var idempotencyKey = ""
+    /// True with `Referer`, or with a language in `Accept-Language`. Node.js sends `*` there.
+    var seemsBrowser: Bool = false
     /// `X-Consul-Token`, or else `Authorization: Bearer`.
     private var token = ""
 
@@ -111,6 +113,7 @@ struct RequestHeaders: Sendable {
             case 4 where isHeader(name, "host"): self.host = value
             case 6 where isHeader(name, "accept"): self.accept = value
             case 6 where isHeader(name, "origin"): self.pageOrigin = value
+            case 7 where isHeader(name, "referer"): self.seemsBrowser = true
             case 13 where isHeader(name, "authorization"): bearer = Self.bearer(value)
             case 13 where isHeader(name, "cache-control"): self.cacheControl = value
             case 13 where isHeader(name, "last-event-id"): self.lastEventID = value
@@ -118,6 +121,7 @@ struct RequestHeaders: Sendable {
             case 15 where isHeader(name, "idempotency-key"): self.idempotencyKey = value
             case 15 where isHeader(name, "x-forwarded-for"): self.forwardedFor = value
             case 15 where isHeader(name, "accept-encoding"): self.acceptsGzip = gzipIsAccepted(value)
+            case 15 where isHeader(name, "accept-language") && value != "*": self.seemsBrowser = true
             case 18 where isHeader(name, "x-consul-namespace") && !value.isEmpty: self.namespace = value
             case 18 where isHeader(name, "x-consul-partition") && !value.isEmpty: self.partition = value
             default: break

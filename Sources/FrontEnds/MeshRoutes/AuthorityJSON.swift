@@ -86,6 +86,12 @@ enum AuthorityJSON {
             return change
         }
         change.config = JSONValue(fields["Config"]?.fields ?? [:])
+        let spellings: [String: [String]] = Dictionary(grouping: change.config.fields.keys, by: WrittenConfig.folded)
+        let written: [String: JSONValue] = change.config.fields
+        for names in spellings.values where names.contains(where: { written[$0] != written[names[0]] }) {
+            let both: String = names.sorted().prefix(2).map { String($0.prefix(64)) }.joined(separator: " and ")
+            change.complaint = "Config: \(both) are the same key, and have different values: keep one of them"
+        }
         try self.read(config, &change.settings)
         if change.isForVault { return change }
         change.material = MeshAuthorityMaterial(

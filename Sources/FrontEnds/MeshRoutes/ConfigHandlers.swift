@@ -125,13 +125,16 @@ enum ConfigHandlers {
     /// Returns one entry, all entries of a kind, or all entries.
     static func read(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let (text, name) = self.path(of: request)
+        if name != nil, !request.query["filter"].isEmpty {
+            throw APIError(400, "?filter is not supported for a single entry: leave it out")
+        }
         if Self.kindsWithoutEntries.contains(text) { return try await self.none(text, name, api, request) }
         if let name { return try await self.one(try self.kind(text, status: 500), name, api, request) }
         let kinds = text.isEmpty ? ConfigEntry.Kind.allCases : [try self.kind(text, status: 500)]
         let filter = try request.filter(ConfigEntry.filterSchema(of: text.isEmpty ? nil : kinds.first))
         let query: (Registry) throws(APIError) -> Answer<[ConfigEntry]> = { registry in
             let answers = kinds.map { kind in
-                registry.configEntries(kind).map { registry.withStatus($0) }
+                self.following(statusOf: kind, registry.configEntries(kind).map { registry.withStatus($0) }, registry)
             }
             return Answer(
                 value: answers.flatMap(\.value), index: answers.map(\.index).max() ?? 0,
@@ -168,12 +171,27 @@ enum ConfigHandlers {
         _ kind: ConfigEntry.Kind, _ name: String, _ api: HTTPAPI, _ request: APIRequest
     ) async throws(APIError) -> APIResponse {
         if let need = kind.needToRead(name) { try request.require(need) }
-        return try await api.read(
-            request, { registry in registry.configEntry(kind, name).map { $0.map { registry.withStatus($0) } } }
-        ) { entry, mark in
+        let query: (Registry) throws(APIError) -> Answer<ConfigEntry?> = { registry in
+            let found: Answer<ConfigEntry?> = registry.configEntry(kind, name).map {
+                $0.map { registry.withStatus($0) }
+            }
+            return self.following(statusOf: kind, found, registry)
+        }
+        return try await api.read(request, query) { entry, mark in
             guard let entry else { return self.missing(kind.rawValue, name, mark) }
             return .json(request, mark: mark) { $0.raw(json: self.shown(entry, api, request)) }
         }
+    }
+
+    /// The `Status` of an API gateway or a route is made from other entries, so their changes count, too.
+    private static func following<Value: Sendable>(
+        statusOf kind: ConfigEntry.Kind, _ answer: Answer<Value>, _ registry: Registry
+    ) -> Answer<Value> {
+        guard kind == .apiGateway || kind == .httpRoute || kind == .tcpRoute else { return answer }
+        let sources: [ConfigEntry.Kind] = ConfigEntry.Kind.allCases.filter {
+            $0 != .serviceIntentions && $0 != .exportedServices
+        }
+        return sources.reduce(answer) { $0.following(registry.changes(ofDocuments: $1.rawValue)) }
     }
 
     private static func shown(_ entry: ConfigEntry, _ api: HTTPAPI, _ request: APIRequest) -> [UInt8] {
@@ -184,6 +202,7 @@ enum ConfigHandlers {
         let (text, name) = self.path(of: request)
         guard let name, !name.isEmpty else { throw APIError(404, "Must provide both a kind and name to delete") }
         let kind = try self.kind(text, status: 400)
+        do throws(ConfigEntryError) { try kind.check(name: name) } catch { throw APIError(400, error.text) }
         let given: UInt64? = try self.index(request)
         try request.require(kind.needToWrite(name))
         return try await self.atPrimary(kind, name, given, api, request) { () throws(APIError) in
@@ -264,8 +283,9 @@ extension ViewTopic {
         if kind == ConfigEntry.Kind.inlineCertificate.rawValue, GatewayCertificates.showsKeys(to: request.caller) {
             return nil
         }
-        // Envoy's bootstrap reads these. An agent with proxies has that view, also when no server can be asked.
-        let ofBootstrap: [ConfigEntry.Kind] = [.proxyDefaults, .ingressGateway, .apiGateway]
-        return ConfigEntry.Kind(rawValue: kind).map { ofBootstrap.contains($0) ? .meshPolicy : .documents($0.rawValue) }
+        // Envoy's bootstrap reads the first three. An agent with proxies has that view, also when no server can be asked.
+        // The status of a route needs the other entries of that view.
+        let ofMesh: [ConfigEntry.Kind] = [.proxyDefaults, .ingressGateway, .apiGateway, .httpRoute, .tcpRoute]
+        return ConfigEntry.Kind(rawValue: kind).map { ofMesh.contains($0) ? .meshPolicy : .documents($0.rawValue) }
     }
 }

@@ -131,7 +131,8 @@ enum IntentionHandlers {
         var draft = try request.decode { json throws(JSONError) in try IntentionBody(json, peer: peer) }.draft
         (draft.source, draft.destination) = (source, destination)
         try await self.make(.put(try self.read(draft, request)), api, request)
-        return .bool(request, true)
+        return APIResponse.bool(request, true).warning(
+            of: [source, destination].compactMap(Intention.doubt(aboutName:)))
     }
 
     static func deleteExact(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
@@ -155,7 +156,8 @@ enum IntentionHandlers {
         var wanted = try self.read(body.draft, request, hasID: true)
         wanted.legacyID = IDs.new(api, request)
         try await self.make(.add(wanted), api, request)
-        return .json(request) { writer in writer.object { $0.field("ID", wanted.legacyID) } }
+        let response: APIResponse = .json(request) { writer in writer.object { $0.field("ID", wanted.legacyID) } }
+        return response.warning(of: [wanted.source, wanted.destination].compactMap(Intention.doubt(aboutName:)))
     }
 
     static func byID(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

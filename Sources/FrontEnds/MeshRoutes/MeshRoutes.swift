@@ -33,13 +33,15 @@ public struct MeshRoutes {
 
     private var policyRoutes: [Route] {
         [
-            Route(.put, "/v1/config", ConfigHandlers.write, of: .config, needs: .byContent),
+            Route(.put, "/v1/config", ConfigHandlers.write, of: .config, takes: [.cas, .dryRun], needs: .byContent),
             Route(
-                .get, "/v1/config/*", ConfigHandlers.read, of: .config, needs: .byContent, lists: .configEntries,
+                .get, "/v1/config/*", ConfigHandlers.read, of: .config, takes: .filter, needs: .byContent,
+                lists: .configEntries,
                 view: ViewTopic.configEntries),
-            Route(.delete, "/v1/config/*", ConfigHandlers.delete, of: .config, needs: .byContent),
+            Route(.delete, "/v1/config/*", ConfigHandlers.delete, of: .config, takes: .cas, needs: .byContent),
             Route(
-                .get, "/v1/connect/intentions", IntentionHandlers.list, of: .intention, needs: .byContent,
+                .get, "/v1/connect/intentions", IntentionHandlers.list, of: .intention, takes: .filter,
+                needs: .byContent,
                 lists: .all(.intention), view: { _ in .intentions }),
             Route(
                 .post, "/v1/connect/intentions", IntentionHandlers.create, of: .intention, needs: .byContent,
@@ -132,10 +134,11 @@ public struct MeshRoutes {
                 .put, NodePath.traffic, self.traffic.report, of: .status, needs: .agents,
                 answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
             Route(
-                .get, "/v1/agent/connect/ca/roots", self.connect.roots, of: .status, needs: .free,
+                .get, "/v1/agent/connect/ca/roots", self.connect.roots, of: .status, takes: .anyDatacenter,
+                needs: .free,
                 answeredBy: .thisNode),
             Route(
-                .get, "/v1/agent/connect/ca/leaf/*", self.connect.leaf, of: .service,
+                .get, "/v1/agent/connect/ca/leaf/*", self.connect.leaf, of: .service, takes: .anyDatacenter,
                 needs: .named(.write, .service), answeredBy: .thisNode),
             Route(
                 .get, "/v1/agent/connect/xds", self.connect.xds, of: .agent, needs: .byContent, lists: .thisNode,

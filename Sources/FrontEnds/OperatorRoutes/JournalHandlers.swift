@@ -56,6 +56,9 @@ enum JournalHandlers {
             if !request.caller.isUnlimited, page.removeHidden(from: request.caller) {
                 mark.isFiltered = request.caller.kind == .token
             }
+            if api.settings.listsKeysByRight, self.removeUnlisted(&page, for: request.caller) {
+                mark.isFiltered = request.caller.kind == .token
+            }
             rows += page.prefix(wanted - rows.count)
             if count < query.limit || rows.count == wanted { break }
             (query.before, query.limit) = (oldest, max(wanted, JournalQuery().limit))
@@ -65,6 +68,13 @@ enum JournalHandlers {
         return .json(request, mark: mark, capacity: rows.count * 300) { writer in
             writer.array(rows) { $0.encode(JournalChange($1, by: names[$1.by] ?? "")) }
         }
+    }
+
+    /// The journal is a list of keys, too. Returns true if a row was removed.
+    private static func removeUnlisted(_ rows: inout [JournalRow], for caller: Caller) -> Bool {
+        let count: Int = rows.count
+        rows.removeAll { $0.kind == .key && !caller.permits(AccessQuestion(.list, .key, .named($0.name))) }
+        return rows.count < count
     }
 
     private static func rows(_ api: HTTPAPI, _ query: JournalQuery) async throws(APIError) -> [JournalRow] {

@@ -54,7 +54,7 @@ public struct OperatorRoutes {
                 .get, "/v1/operator/autopilot/configuration", AutopilotHandlers.configuration, of: .operator,
                 needs: .single(.read, .operator)),
             Route(
-                .put, "/v1/operator/autopilot/configuration", AutopilotHandlers.configure, of: .operator,
+                .put, "/v1/operator/autopilot/configuration", AutopilotHandlers.configure, of: .operator, takes: .cas,
                 needs: .single(.write, .operator)),
             Route(
                 .get, "/v1/operator/cluster-key", KeyHandlers.status, of: .operator, needs: .single(.read, .operator)),

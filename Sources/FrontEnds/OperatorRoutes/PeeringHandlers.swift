@@ -20,8 +20,10 @@ enum PeeringHandlers {
             Route(.post, "/v1/peering/token", Self.token, of: .service, needs: write),
             Route(.post, "/v1/peering/establish", Self.establish, of: .service, needs: write, traits: .asksProvider),
             Route(.post, "/v1/peering/resume", Self.resume, of: .service, needs: write),
-            Route(.get, "/v1/exported-services", Self.exported, of: .config, needs: .single(.read, .mesh)),
-            Route(.get, "/v1/imported-services", Self.imported, of: .config, needs: .single(.read, .mesh)),
+            Route(
+                .get, "/v1/exported-services", Self.exported, of: .config, takes: .filter, needs: .single(.read, .mesh)),
+            Route(
+                .get, "/v1/imported-services", Self.imported, of: .config, takes: .filter, needs: .single(.read, .mesh)),
         ]
     }
 

@@ -9,14 +9,17 @@ public enum QueryRoutes {
     private static let queries: [Route] = [
         Route(.get, "/v1/query", QueryHandlers.list, of: .query, needs: .byContent, lists: .all(.query)),
         Route(.post, "/v1/query", QueryHandlers.create, of: .query, needs: .byContent),
-        Route(.get, "/v1/query/*", QueryHandlers.read, of: .query, needs: .byContent, traits: .needsClientAddress),
+        Route(
+            .get, "/v1/query/*", QueryHandlers.read, of: .query, needs: .byContent,
+            traits: [.needsClientAddress, .keepsLastResult]),
         Route(.put, "/v1/query/*", QueryHandlers.update, of: .query, needs: .byContent, traits: .needsClientAddress),
         Route(.delete, "/v1/query/*", QueryHandlers.delete, of: .query, needs: .byContent, traits: .needsClientAddress),
     ]
 
     private static let coordinates: [Route] = [
         Route(
-            .get, "/v1/coordinate/datacenters", CoordinateHandlers.datacenters, of: .status, needs: .free,
+            .get, "/v1/coordinate/datacenters", CoordinateHandlers.datacenters, of: .status, takes: .anyDatacenter,
+            needs: .free,
             answeredBy: .serverOfAgent),
         Route(.get, "/v1/coordinate/nodes", CoordinateHandlers.nodes, of: .node, needs: .byContent, lists: .all(.node)),
         Route(.get, "/v1/coordinate/node/*", CoordinateHandlers.node, of: .node, needs: .named(.read, .node)),

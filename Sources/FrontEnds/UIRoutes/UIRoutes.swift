@@ -28,14 +28,14 @@ public struct UIRoutes {
                 .get, "/v1/internal/ui/keys/*", UIHandlers.keys, of: .key, needs: .byContent, lists: .keysBeneath,
                 audit: .internalCall),
             Route(
-                .get, "/v1/internal/ui/nodes", UIHandlers.nodes, of: .node, needs: .byContent,
+                .get, "/v1/internal/ui/nodes", UIHandlers.nodes, of: .node, takes: .filter, needs: .byContent,
                 lists: .all(.node, .service),
                 audit: .internalCall, traits: .acceptsPeer),
             Route(
                 .get, "/v1/internal/ui/node/*", UIHandlers.node, of: .node, needs: .byContent, lists: .onNode,
                 audit: .internalCall, traits: .acceptsPeer),
             Route(
-                .get, "/v1/internal/ui/services", UIHandlers.services, of: .service, needs: .byContent,
+                .get, "/v1/internal/ui/services", UIHandlers.services, of: .service, takes: .filter, needs: .byContent,
                 lists: .all(.node, .service), audit: .internalCall, traits: .acceptsPeer),
             Route(
                 .get, "/v1/internal/ui/gateway-services-nodes/*", UIHandlers.gatewayServices, of: .service,

@@ -17,13 +17,27 @@ extension ConfigEntry {
         case .httpRoute: unused.httpRoute(self.fields)
         case .ingressGateway: unused.ingress(self.fields)
         case .terminatingGateway: unused.terminating(self.fields)
-        case .fileSystemCertificate, .inlineCertificate, .serviceIntentions, .serviceSplitter, .tcpRoute: break
+        case .serviceIntentions:
+            let names: [String] = [self.name] + self.fields.list("Sources").map { $0.text("Name") }
+            unused.found += names.compactMap(Intention.doubt(aboutName:)).prefix(8)
+        case .fileSystemCertificate, .inlineCertificate, .serviceSplitter, .tcpRoute: break
         }
         if [.serviceDefaults, .serviceRouter, .serviceSplitter, .serviceResolver].contains(self.kind) {
             unused.note(self.name == Intention.anyone, "the Name \"*\"", "an entry of this kind is for one service")
         }
         for path in self.unknownFields { unused.note(true, quote(path), "Serai does not know this field") }
         return unused.found + self.unusedRules.prefix(32)
+    }
+}
+
+extension Intention {
+    /// A warning for a name with a character that people don't see. A deny for it leaves the service that was meant allowed.
+    public static func doubt(aboutName name: String) -> String? {
+        let plain: String.UnicodeScalarView = .init(
+            name.unicodeScalars.filter { !$0.properties.isWhitespace && !$0.properties.isDefaultIgnorableCodePoint })
+        if plain.count == name.unicodeScalars.count { return nil }
+        return
+            "the name \(quote(name)) has a space or an invisible character: it does not match \(quote(String(plain)))"
     }
 }
 

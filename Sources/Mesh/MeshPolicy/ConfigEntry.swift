@@ -38,6 +38,13 @@ public struct ConfigEntry: Sendable, Equatable {
                 nil
             }
         }
+
+        /// Refuses any other name than the fixed one. Its writer means another entry than the one that all services share.
+        public func check(name: String) throws(ConfigEntryError) {
+            guard let only = self.onlyName, !name.isEmpty, name.asciiLowercased != only else { return }
+            let why: String = "the only \(self.rawValue) entry is named \(quote(only))"
+            throw .malformed("Name: \(quote(String(name.prefix(128)))) is not allowed, because \(why)")
+        }
     }
 
     public let kind: Kind
@@ -66,6 +73,9 @@ public struct ConfigEntry: Sendable, Equatable {
             case .text(let text) = kind.value.content
         else { throw .malformed("Payload does not contain a kind/Kind key at the top level") }
         guard let kind = Kind(rawValue: text) else { throw .unknownKind(text) }
+        for field in written where field.name.asciiLowercased == "name" {
+            if case .text(let name) = field.value.content { try kind.check(name: name) }
+        }
         var reader = EntryReader()
         reader.skipsBlanks = true
         let fields = try reader.object(written, kind.shape, at: "")

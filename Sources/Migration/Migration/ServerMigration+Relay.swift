@@ -45,6 +45,7 @@ extension ServerMigration: Relay {
         guard self.requests.add(1, ordering: .relaxed).newValue <= Self.mostRequests else {
             throw APIError(ClusterError.overloaded(leaderOnly: false))
         }
+        if try request.needsMirror(route) { return nil }
         switch route {
         case .write: return try await self.write(request, api)
         case .read, .discovery: return try await self.read(request, route, api)
@@ -314,15 +315,16 @@ extension ServerMigration: Relay {
     }
 
     private func target(of request: APIRequest, _ record: MigrationRecord, blocks: Bool) -> String {
-        guard let mark = request.target.firstIndex(of: "?") else { return request.target }
+        let target: String = request.forwardedTarget
+        guard let mark = target.firstIndex(of: "?") else { return target }
         // The mirror has answered last. Consul would wait in vain for that index.
         let isSerais: Bool = record.indexFloor > 0 && UInt64(request.query["index"]) ?? 0 > record.indexFloor
-        let parameters: [String] = request.target[mark...].dropFirst().split(separator: "&").compactMap { parameter in
+        let parameters: [String] = target[mark...].dropFirst().split(separator: "&").compactMap { parameter in
             if parameter.hasPrefix("index="), isSerais || !blocks { return nil }
             guard parameter == "near=_agent" else { return String(parameter) }
             return "near=" + PercentEncoding.of(request.origin ?? self.cluster.identity.nodeName)
         }
-        return request.target[...mark] + parameters.joined(separator: "&")
+        return target[...mark] + parameters.joined(separator: "&")
     }
 
     private func send(

@@ -351,6 +351,7 @@ extension ConfigurationSetting.Input {
 
     fileprivate func recursor(_ written: String) throws(AgentConfigurationError) -> DNSRecursor {
         var text = try self.expanded(written)
+        if text.isEmpty, !written.isEmpty { throw self.invalid("the template \(written) finds no address") }
         if DNSRecursor(text) == nil, let (host, port) = HostAndPort.parse(text, defaultPort: 53),
             let address = (try? SocketAddress.makeAddressResolvingHost(host, port: port))?.ipAddress
         {

@@ -122,14 +122,12 @@ public struct APIOptions: ParsableArguments, Sendable {
         return client
     }
 
-    /// For commands that the agent itself carries out. Its routes ignore `?dc`, so they would act in the wrong datacenter.
-    /// A cluster without links only warns, because released versions accept any name.
+    /// For commands that the agent itself carries out. An older agent ignores `?dc` on their routes.
     public func demandOwnDatacenter() async throws {
         guard let wanted = self.datacenter?.lowercased(), !wanted.isEmpty else { return }
         let names: [String] = try await self.datacenterNames()
         guard let own = names.first, own != wanted else { return }
         let reason: String = "this command works only in the agent's own datacenter, \(own)"
-        if names.count == 1 { return Output.error("Warning: -datacenter has no effect: \(reason)") }
         throw CommandFailure("Error! -datacenter \(wanted): \(reason). Name an agent of \(wanted) with -http-addr")
     }
 

@@ -38,10 +38,14 @@ public enum CanonicalJSON {
         var ordered: [JSONValue.Field] = []
         let durations = ["Interval", "Timeout", "DeregisterCriticalServiceAfter"]
         for name in durations {
-            guard let duration = try fields.duration(name), duration > .zero else { continue }
+            // Consul's Go client has a second field for each.
+            let given: [Nanoseconds?] = [try fields.duration(name), try fields.duration(name + "Duration")]
+            guard let duration = given.compactMap({ $0 }).first(where: { $0 > .zero }) else { continue }
             ordered.append(.init(name: name, value: .string(GoDuration.format(duration))))
         }
-        let rest = written.filter { field in !durations.contains { self.isSame(field.name, $0) } }
+        let rest = written.filter { field in
+            !durations.contains { self.isSame(field.name, $0) || self.isSame(field.name, $0 + "Duration") }
+        }
         ordered += self.order(rest, by: self.definitionOrder)
         return ordered.isEmpty ? [] : JSONValue.object(ordered).encoded()
     }

@@ -12,8 +12,8 @@ extension Registry {
     /// Nil for a missing key.
     public func modifyIndex(ofKey key: ByteKey) -> UInt64? { self.kv.rows.get(key)?.row.modifyIndex }
 
-    /// `?recurse`, in bytewise order. The index is the highest of all keys and tombstones below the prefix. If there
-    /// are none, or if the prefix is empty, it is the index of the whole KV store.
+    /// `?recurse`, in bytewise order. The index is the highest of all keys and tombstones below the prefix, and of the
+    /// deleted trees that contained it. If there are none below it, or if the prefix is empty, it is the index of the whole KV store.
     public func kvEntries(prefix: ByteKey) -> Answer<[KVEntry]> {
         var entries: [KVEntry] = []
         var highest: UInt64 = 0
@@ -61,10 +61,28 @@ extension Registry {
     private func prefixAnswer<Value: Sendable>(_ value: Value, _ prefix: ByteKey, _ highest: UInt64) -> Answer<Value> {
         var index = self.tableIndexes.kv
         if !prefix.isEmpty {
-            let under: UInt64 = self.lastDeletion(below: prefix, orLater: highest)
+            var under: UInt64 = self.lastDeletion(below: prefix, orLater: highest)
+            // A key that exists is newer than the deletion of any tree above it.
+            if under > 0, highest == 0 { self.forEachTombstone(above: prefix) { under = max(under, $1.row.index) } }
             if under > 0 { index = max(under, self.tableIndexes.restore) }
         }
         return Answer(value: value, index: index, watch: [WatchKey(table: .kv, key: prefix, isPrefix: true)])
+    }
+
+    /// The tombstones whose keys begin the prefix and are shorter, in order. Each may stand for a tree.
+    func forEachTombstone(above prefix: ByteKey, _ body: (ByteKey, HashedRow<Tombstone>) -> Void) {
+        var length: Int = 0
+        while length < prefix.count {
+            var next: Int = .max
+            // The first key from here on tells how many further lengths have no tombstone.
+            self.tombstones.rows.forEach(from: ByteKey(Array(prefix.bytes[..<length]))) { key, tombstone in
+                guard key < prefix else { return false }
+                if prefix.hasPrefix(key) { body(key, tombstone) }
+                next = zip(key.bytes, prefix.bytes).prefix { $0 == $1 }.count + 1
+                return false
+            }
+            length = max(next, length + 1)
+        }
     }
 
     /// The larger of `lowest` and the index of the prefix's newest tombstone. A prefix under which jobs come and go has far

@@ -218,6 +218,7 @@ extension Registry {
             part.keys.append(key, entry)
             return true
         }
+        self.forEachTombstone(above: prefix) { part.tombstones.append($0, $1) }
         self.tombstones.rows.forEach(prefix: prefix) { key, tombstone in
             part.tombstones.append(key, tombstone)
             return true

@@ -12,7 +12,7 @@ public enum ViewTopic: Sendable, Hashable {
     case services
     /// The checks in one status (nil for all), and every node.
     case checks(CheckStatus?)
-    /// The keys with this prefix, and the tombstones below it.
+    /// The keys with this prefix, and the tombstones below and above it.
     case keys(ByteKey)
     /// All documents of these kinds, at a single index.
     case documents(kinds: [String])

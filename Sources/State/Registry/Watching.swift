@@ -74,6 +74,11 @@ public struct Answer<Value: Sendable>: Sendable {
         self.watch = watch
     }
 
+    /// The same answer for a value that depends on what `changes` watches, too.
+    public func following(_ changes: Answer<some Sendable>) -> Answer {
+        Answer(value: self.value, index: max(self.index, changes.index), watch: self.watch + changes.watch)
+    }
+
     public func map<Other: Sendable>(_ transform: (Value) -> Other) -> Answer<Other> {
         Answer<Other>(value: transform(self.value), index: self.index, watch: self.watch)
     }

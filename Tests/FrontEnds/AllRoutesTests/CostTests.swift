@@ -48,6 +48,11 @@ import Units
         let fixture = world.access.fixture
         try await fixture.serving { port in
             for row in Self.rows {
+                // A route without filters would refuse one before its handler runs.
+                var takesFilter: Bool = false
+                if row.route.hasPrefix("GET") {
+                    takesFilter = await world.ask(row.with("filter=%28"), as: world.management).status == 500
+                }
                 for token in ["", await world.token(row.rules)] {
                     let began = SystemClock.now()
                     /// The time on worker threads is what exceeds the estimate for the event loop.
@@ -59,7 +64,7 @@ import Units
                         (fixture.api.accounts.lanes + fixture.server.accounts.lanes).map(work).reduce(0, +)
                     }
                     let before = all()
-                    var costly = row.with("index=1&wait=1ms&" + Self.filters[0])
+                    var costly = row.with("index=1&wait=1ms&" + (takesFilter ? "" : "no-") + Self.filters[0])
                     costly.body += String(repeating: " ", count: 20_000)
                     let head = try await world.send(costly, as: token, to: port)
                     #expect(!head.contains("Retry-After") || !head.contains(" 429 "), "\(row.route)")

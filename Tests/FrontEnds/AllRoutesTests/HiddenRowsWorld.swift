@@ -54,7 +54,7 @@ final class HiddenRowsWorld {
     let nodes: DividedNames
     let keys: DividedNames
     private let seesOwnNode: Bool
-    private var management = ""
+    private(set) var management = ""
     private let mesh: ConnectFixture
     private let traffic = TrafficStore()
     private let streams = Streams()

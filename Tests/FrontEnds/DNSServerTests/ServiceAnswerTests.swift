@@ -137,6 +137,12 @@ struct ServiceAnswerTests {
             ])
     }
 
+    @Test func anInstanceThatWarnsMayHaveNoWeight() async throws {
+        var catalog = try self.catalog()
+        try catalog.service("db", on: "n1", port: 1, weights: (1, 0), status: "warning")
+        #expect(try await catalog.ask("db.service.consul.", .srv).answerTexts == ["SRV 1 0 1 n1.node.dc1.consul."])
+    }
+
     @Test func aWeightOfNothingIsOne() async throws {
         var catalog = try self.catalog()
         try catalog.service("db", on: "n1", port: 1, weights: (0, 0))

@@ -112,7 +112,7 @@ import Testing
 
     @Test func keysTakeNoFilter() async {
         _ = await self.fixture.put("/v1/kv/a", "1")
-        #expect(await self.fixture.get("/v1/kv/a?filter=Foo==1").status == 200)
+        #expect(await self.fixture.get("/v1/kv/a?filter=Foo==1").status == 400)
     }
 
     @Test func theIndexIsThatOfAllRows() async {

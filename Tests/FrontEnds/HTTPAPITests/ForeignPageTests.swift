@@ -25,7 +25,7 @@ import Testing
             #expect(reply.status == (isShown ? 200 : 403), "\(host)")
             if !isShown { #expect(reply.body.contains("http_config.allowed_hosts")) }
         }
-        // Programs come under any name.
+        // Programs on other machines come under any name.
         #expect(await fixture.ask("PUT", "/v1/kv/a", "1", headers: [("Host", host)]).short == "200 true")
         #expect(await fixture.ask("GET", "/v1/kv/a?raw", headers: [("Host", host)]).body == "1")
     }
@@ -47,6 +47,43 @@ import Testing
         for value in ["*", page] {
             let open = Self.fixture { $0.responseHeaders = [("Access-Control-Allow-Origin", value)] }
             #expect(await open.ask("PUT", "/v1/kv/a", "1", headers: headers).status == 200)
+        }
+    }
+
+    @Test(arguments: [
+        ("page.example:8500", false), ("127.0.0.1.page.example", false), ("page.example.", false),
+        ("127.0.0.1:8500", true), ("[::1]:8500", true), ("localhost:8500", true), ("consul:8500", true),
+        ("consul.service.consul", true), ("host.docker.internal:8500", true), ("serai.example.com", true),
+    ])
+    func atLoopbackNoReadIsServedUnderAPublicName(_ host: String, _ isServed: Bool) async throws {
+        let fixture = Self.fixture()
+        _ = await fixture.put("/v1/kv/a", "1")
+        try await fixture.serving { port in
+            let client = try await Client(port: port)
+            // Without access control, every token is accepted, so it proves nothing.
+            for path in ["kv/a", "kv/a?token=x", "catalog/services", "catalog/services", "snapshot", "agent/self"] {
+                if isServed, path == "snapshot" { continue }
+                try await client.send("GET /v1/\(path) HTTP/1.1\r\nHost: \(host)\r\n\r\n")
+                let head: String = try await client.response().head
+                #expect(head.hasPrefix(isServed ? "HTTP/1.1 200 " : "HTTP/1.1 403 "), "\(path)")
+            }
+            try await client.close()
+        }
+    }
+
+    @Test func elsewhereOnlyABrowserWithoutATokenIsRefused() async {
+        let access = AccessFixture()
+        let token: String = await access.bootstrap()
+        let cases: [([(String, String)], Int)] = [
+            ([], 200), ([("Accept-Language", "*")], 200), ([("Accept-Language", "en")], 403),
+            ([("Referer", "http://page.example/")], 403),
+            ([("Accept-Language", "en"), ("X-Consul-Token", token)], 200),
+            ([("Accept-Language", "en"), ("X-Consul-Token", "anonymous")], 403),
+        ]
+        for (headers, status) in cases {
+            let reply = await access.fixture.ask(
+                "GET", "/v1/catalog/services", headers: [("Host", "page.example")] + headers)
+            #expect(reply.status == status, "\(headers)")
         }
     }
 }

@@ -28,7 +28,8 @@ import Testing
 
     @Test func whoSpeaksForAServiceIsItsProxiesAndItsNativeInstances() async {
         #expect(await self.names("/v1/catalog/connect/web", "ServiceName") == ["front", "web"])
-        #expect(await self.names("/v1/catalog/connect/WEB?tag=x", "Node") == ["n1", "n2"])
+        #expect(await self.names("/v1/catalog/connect/WEB?tag=", "Node") == ["n1", "n2"])
+        #expect(await self.names("/v1/catalog/connect/web?tag=x", "Node") == [])
         #expect(await self.names("/v1/health/connect/web", "Service") == ["front", "web"])
         #expect(await self.names("/v1/health/connect/web?passing", "Service") == ["web"])
         #expect(await self.fixture.get("/v1/health/connect/front").short == "200 []")

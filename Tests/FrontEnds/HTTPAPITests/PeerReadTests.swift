@@ -51,14 +51,14 @@ import Testing
         #expect(reply.body.contains(#""PeerName":"east""#) == (path != "services"))
     }
 
-    @Test func gatewaysAreEmptyAndSummariesIgnoreThePeer() async {
+    @Test func gatewaysAreEmptyAndSummariesRefuseThePeer() async {
         for path in ["health/ingress/web", "catalog/gateway-services/web"] {
             #expect(await self.fixture.get("/v1/\(path)?peer=east").short == "200 []")
         }
         for path in ["nodes", "overview"] {
             let plain: String = await self.fixture.get("/v1/health/\(path)").short
             #expect(plain.hasPrefix("200"))
-            #expect(await self.fixture.get("/v1/health/\(path)?peer=east").short == plain)
+            #expect(await self.fixture.get("/v1/health/\(path)?peer=east").status == 400)
         }
     }
 

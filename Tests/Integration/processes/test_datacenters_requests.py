@@ -178,6 +178,7 @@ def test_a_stream_follows_changes(node, far, writer):
 
 def test_agent_routes_stay_at_home_and_unknown_names_fail(node, reader):
     assert node.get("/v1/agent/self?dc=dc2", token=reader)["Config"]["Datacenter"] == "dc1"
+    assert node.ask("/v1/agent/services?dc=dc2", token=reader).status == 400
     for method, query in (("GET", ""), ("GET", "&stale"), ("PUT", "")):
         answer = node.ask(f"/v1/kv/app/colour?dc=dc9{query}", method)
         assert (answer.status, answer.text) == (500, NO_PATH)
@@ -205,7 +206,8 @@ def test_entries_and_policies_for_the_secondary_return_to_the_primary(node, pair
     token = shared_token(f'acl = "write"\nservice "{node}" {{ policy = "write" }}', *pair)
     node.put("/v1/config?dc=dc2", {"Kind": "service-defaults", "Name": node.name}, token=token)
     node.put("/v1/acl/policy?dc=dc2", {"Name": node.name}, token=token)
-    node.put("/v1/config?dc=nowhere", {"Kind": "service-defaults", "Name": node.name}, token=token)
+    entry = {"Kind": "service-defaults", "Name": node.name}
+    assert node.ask("/v1/config?dc=nowhere", "PUT", entry, token=token).text == NO_PATH
     for path in (f"/v1/config/service-defaults/{node}", f"/v1/acl/policy/name/{node}"):
         assert far.agent().ask(path).ok and node.ask(path).ok
 

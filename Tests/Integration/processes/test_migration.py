@@ -118,6 +118,27 @@ def test_a_lock_and_a_blocking_query_go_on_while_their_machine_moves(cluster, co
     assert "already" in consul.move(machine).stdout
 
 
+def test_consul_gets_no_request_that_it_would_take_in_a_wider_sense(cluster, consul):
+    agent, old = cluster.agent(), consul.servers[0]
+    old.put("/v1/kv/app/wide", "x")
+    shared = old.ask("/v1/config/proxy-defaults/global").text
+    for method, path, body in [
+        ("DELETE", "/v1/kv/app/?recurse&filter=Key==other", None),
+        ("GET", "/v1/session/list?filter=Name==none", None),
+        ("GET", "/v1/catalog/services?consistent&filter=ServiceName==none", None),
+        ("PUT", "/v1/config", {"Kind": "proxy-defaults", "Name": "web"}),
+        ("DELETE", "/v1/config/proxy-defaults/web", None),
+    ]:
+        assert agent.ask(path, method, body).status == 400, path
+    assert agent.put("/v1/config?dry-run", {"Kind": "service-defaults", "Name": "dry"}) is True
+    assert not old.ask("/v1/config/service-defaults/dry").ok
+    assert agent.get("/v1/catalog/services?filter=ServiceName==none") == {}
+    assert agent.ask("/v1/kv/app/wi?recurse=false").status == 404
+    assert old.ask("/v1/config/proxy-defaults/global").text == shared
+    assert old.ask("/v1/kv/app/wide").ok
+    old.delete("/v1/kv/app/wide")
+
+
 def test_consul_decides_with_the_token_of_the_caller(cluster, consul):
     for node in (consul.agents[0], cluster.agent(), cluster.any_server()):
         assert node.put("/v1/kv/app/from", node.name, token=consul.app) is True

@@ -16,7 +16,7 @@ struct ConfigEntryTests {
                 #"{"Kind":"service-defaults","Name":"e","Protocol":"","MeshGateway":{},"Expose":{"Checks":true,"Paths":[{"ListenerPort":81,"Path":"/h","LocalPathPort":80,"ParsedFromCheck":false}]}}"#
             ),
             (
-                #"{"Kind":"proxy-defaults","Name":"any","Config":{"protocol":"http","x":{"Y_z":1}}}"#,
+                #"{"Kind":"proxy-defaults","Name":"Global","Config":{"protocol":"http","x":{"Y_z":1}}}"#,
                 #"{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http","x":{"Y_z":1}},"MeshGateway":{},"Expose":{}}"#
             ),
             (
@@ -170,7 +170,8 @@ struct ConfigEntryTests {
             (#""Kind":"service-resolver","Redirect":{"Peer":"*"}"#, "Redirect.Peer: cannot use wildcard"),
         ])
     func whatNothingWouldHoldToIsRefusedWithItsPath(_ fields: String, _ beginning: String) {
-        let refusal = ConfigEntry.refusal(#"{"Name":"a",\#(fields)}"#)
+        let isOnly: Bool = [#""Kind":"mesh""#, #""Kind":"proxy-defaults""#].contains { fields.hasPrefix($0) }
+        let refusal = ConfigEntry.refusal(#"{"Name":"\#(isOnly ? "" : "a")",\#(fields)}"#)
         #expect(refusal.hasPrefix(beginning), "\(refusal)")
     }
 
@@ -283,7 +284,7 @@ struct ConfigEntryTests {
             #"{"Kind":"service-resolver","Name":"web"}"#,
             #"{"Kind":"jwt-provider","Name":"j","Issuer":"i","JSONWebKeySet":{"Local":{"JWKS":"e30="}}}"#,
         ] { #expect(ConfigEntry.refusal(json) == "") }
-        #expect(try ConfigEntry(#"{"Kind":"exported-services","Name":"x"}"#).name == "default")
+        #expect(try ConfigEntry(#"{"Kind":"exported-services"}"#).name == "default")
     }
 
     @Test func hostileEntriesAreRefusedAndNeverATrap() {
@@ -293,7 +294,8 @@ struct ConfigEntryTests {
         ] {
             for name in ["Name", "Sources", "Listeners", "LocalConnectTimeoutMs", "Expose", "Meta", "Config"] {
                 for kind in ConfigEntry.Kind.allCases {
-                    _ = ConfigEntry.refusal(#"{"Kind":"\#(kind.rawValue)","Name":"a","\#(name)":\#(value)}"#)
+                    _ = ConfigEntry.refusal(
+                        #"{"Kind":"\#(kind.rawValue)","Name":"\#(kind.onlyName ?? "a")","\#(name)":\#(value)}"#)
                 }
             }
         }

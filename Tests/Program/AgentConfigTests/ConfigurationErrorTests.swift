@@ -156,6 +156,11 @@ struct ConfigurationErrorTests {
                 "FOLDER/a.hcl:1:1: recursors: must be addresses or known hosts, with or without a port, not a:b:c"
             ),
             (
+                #"recursors = ["{{ GetAllInterfaces | include `name` `none` | join `address` ` ` }}"]"#,
+                "FOLDER/a.hcl:1:1: recursors: the template {{ GetAllInterfaces | include `name` `none` | join `address` ` ` }} "
+                    + "finds no address"
+            ),
+            (
                 "check { name = \"a\" ttl = \"10s\" status = \"good\" }",
                 "FOLDER/a.hcl:1:7: check a: status must be passing, warning or critical, not good"
             ),

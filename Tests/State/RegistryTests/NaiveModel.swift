@@ -133,6 +133,9 @@ struct NaiveModel {
         if prefix.isEmpty { return max(1, self.tableIndex) }
         let live = self.entries(under: prefix).map(\.modifyIndex)
         let dead = self.graves.filter { $0.key.utf8.starts(with: prefix.utf8) }.map(\.index)
-        return max(1, (live + dead).max() ?? self.tableIndex)
+        guard let own = (live + dead).max() else { return max(1, self.tableIndex) }
+        // A grave above the prefix may be that of a tree.
+        let above = self.graves.filter { live.isEmpty && prefix.utf8.starts(with: $0.key.utf8) }.map(\.index)
+        return max(1, own, above.max() ?? 0)
     }
 }

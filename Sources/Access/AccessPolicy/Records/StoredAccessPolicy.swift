@@ -86,8 +86,28 @@ extension StoredAccessPolicy {
 
     /// Names the blocks whose rules have no effect.
     public var warnings: [String] {
-        guard let text = self.writtenRules, let written = try? WrittenRules(text) else { return [] }
+        guard let written = try? WrittenRules(self.writtenRules ?? self.rules) else { return [] }
         return distinct(written.blocksElsewhere).map { "the rules in \($0) have no effect: only \"default\" exists" }
+            + distinct(written.rules.rules.compactMap(Self.doubt(about:)))
+    }
+
+    /// For a name that is written like a pattern or a path. A deny for it protects nothing.
+    private static func doubt(about rule: AccessRules.Rule) -> String? {
+        let (word, name): (String, String)
+        switch rule.match {
+        case .single: return nil
+        case .exactly(let written): (word, name) = (rule.resource.name, written.description)
+        case .beginning(let written): (word, name) = (rule.resource.name + "_prefix", written.description)
+        }
+        // `*` is the name of the intentions for all services, and a service's rule also makes one for its intentions.
+        if rule.resource == .intention || rule.resource == .service && name == "*" { return nil }
+        let subject: String = "\(word) \"\(name.prefix(64))\""
+        if name.hasSuffix("*") {
+            return
+                "in \(subject), * is no wildcard: write \(rule.resource.name)_prefix \"\(name.dropLast().prefix(64))\""
+        }
+        guard rule.resource == .key, name.hasPrefix("/") else { return nil }
+        return "\(subject) covers only keys that begin with a slash, not \"\(name.dropFirst().prefix(64))\""
     }
 
     private static func read(_ text: String) throws(AccessRecordError) -> WrittenRules {

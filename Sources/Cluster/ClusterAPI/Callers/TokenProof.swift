@@ -20,7 +20,7 @@ public struct TokenProof: Sendable, Hashable {
         // Several secrets stand for the anonymous token.
         let secret = caller.kind == .anonymous ? [] : Array(secretHash.utf8)
         self.accessor = caller.accessor
-        self.digest = Base64.encode(SHA256.hash(secret + caller.wire).bytes)
+        self.digest = Base64.encode(SHA256.hash(secret + caller.comparedWire).bytes)
     }
 
     private init(accessor: String, digest: String) { (self.accessor, self.digest) = (accessor, digest) }

@@ -257,10 +257,11 @@ enum CatalogHandlers {
 
     static func node(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let name = try self.nodeName(request)
+        let meta = MetaFilter(request.query)
         let filter = try request.filter(.service)
         return try await api.read(request, isCatalog: true, { $0.nodeServices(nameOrID: name) }) { found, mark in
             .json(request, mark: mark) { writer in
-                guard let found else { return writer.null() }
+                guard let found, meta.admits(found.node) else { return writer.null() }
                 writer.object { writer in
                     writer.field("Node") {
                         $0.node(
@@ -279,18 +280,19 @@ enum CatalogHandlers {
 
     static func nodeServices(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let name = try self.nodeName(request)
+        let meta = MetaFilter(request.query)
         let filter = try request.filter(.service)
         return try await api.readRegistrations(request, { $0.nodeServices(nameOrID: name) }) { found, mark in
             .json(request, mark: mark) { writer in
                 writer.object { writer in
                     writer.key("Node")
-                    if let found {
+                    if let found, meta.admits(found.node) {
                         writer.node(found.node.translated(if: api.translates(request)), peer: request.peer)
                     } else {
                         writer.null()
                     }
                     writer.key("Services")
-                    if let found {
+                    if let found, meta.admits(found.node) {
                         writer.array(found.services.filtered(by: filter)) {
                             $0.service($1.translated(if: api.translates(request)), peer: request.peer)
                         }

@@ -8,13 +8,16 @@ public enum FrequentRoutes {
 
     private static let keys: [Route] = [
         Route(
-            .get, "/v1/kv/*", KVHandlers.get, of: .key, needs: .byContent, body: .value, stream: .keys,
+            .get, "/v1/kv/*", KVHandlers.get, of: .key, takes: .separator, needs: .byContent, body: .value,
+            stream: .keys,
             traits: [.keepsPath, .repeatsBodies], view: ViewTopic.keys, onLoop: KVHandlers.get),
         Route(
-            .put, "/v1/kv/*", KVHandlers.put, of: .key, needs: .byContent, body: .value, retry: .numbered,
+            .put, "/v1/kv/*", KVHandlers.put, of: .key, takes: [.cas, .lock], needs: .byContent, body: .value,
+            retry: .numbered,
             traits: .keepsPath, onLoop: KVHandlers.put),
         Route(
-            .delete, "/v1/kv/*", KVHandlers.delete, of: .key, needs: .byContent, body: .value, retry: .numbered,
+            .delete, "/v1/kv/*", KVHandlers.delete, of: .key, takes: .cas, needs: .byContent, body: .value,
+            retry: .numbered,
             traits: .keepsPath, onLoop: KVHandlers.delete),
         Route(.put, "/v1/txn", TxnHandlers.run, of: .key, needs: .byContent, body: .transaction, retry: .numbered),
     ]
@@ -33,10 +36,11 @@ public enum FrequentRoutes {
             .get, "/v1/session/info/*", SessionHandlers.info, of: .session, needs: .byContent, lists: .ofSession,
             traits: .small),
         Route(
-            .get, "/v1/session/node/*", SessionHandlers.onNode, of: .session, needs: .byContent,
+            .get, "/v1/session/node/*", SessionHandlers.onNode, of: .session, takes: .filter, needs: .byContent,
             lists: .named(.session), stream: .sessions),
         Route(
-            .get, "/v1/session/list", SessionHandlers.list, of: .session, needs: .byContent, lists: .all(.session),
+            .get, "/v1/session/list", SessionHandlers.list, of: .session, takes: .filter, needs: .byContent,
+            lists: .all(.session),
             stream: .sessions),
     ]
 
@@ -50,27 +54,34 @@ public enum FrequentRoutes {
             .put, "/v1/catalog/deregister", CatalogHandlers.deregister, of: .node, needs: .byContent, retry: .numbered,
             traits: .datacenterInBody),
         Route(
-            .get, "/v1/catalog/nodes", CatalogHandlers.nodes, of: .node, needs: .byContent, lists: .all(.node),
+            .get, "/v1/catalog/nodes", CatalogHandlers.nodes, of: .node, takes: [.filter, .nodeMeta], needs: .byContent,
+            lists: .all(.node),
             stream: .nodes, traits: .acceptsPeer, view: { _ in .nodes }),
         Route(
-            .get, "/v1/catalog/services", CatalogHandlers.services, of: .service, needs: .byContent,
+            .get, "/v1/catalog/services", CatalogHandlers.services, of: .service, takes: [.filter, .nodeMeta],
+            needs: .byContent,
             lists: .all(.service), stream: .serviceNames, traits: [.acceptsPeer, .acceptsCached, .answersFromCache],
             view: { _ in .services }),
         Route(
-            .get, "/v1/catalog/service/*", CatalogHandlers.service, of: .service, needs: .byContent, lists: .instances,
+            .get, "/v1/catalog/service/*", CatalogHandlers.service, of: .service, takes: [.filter, .nodeMeta, .tag],
+            needs: .byContent, lists: .instances,
             stream: .instances, traits: [.acceptsPeer, .acceptsCached, .answersFromCache], view: ViewTopic.service),
         Route(
-            .get, "/v1/catalog/node/*", CatalogHandlers.node, of: .node, needs: .byContent, lists: .onNode,
+            .get, "/v1/catalog/node/*", CatalogHandlers.node, of: .node, takes: [.filter, .nodeMeta], needs: .byContent,
+            lists: .onNode,
             traits: .acceptsPeer, view: ViewTopic.node),
         Route(
-            .get, "/v1/catalog/node-services/*", CatalogHandlers.nodeServices, of: .node, needs: .byContent,
+            .get, "/v1/catalog/node-services/*", CatalogHandlers.nodeServices, of: .node, takes: [.filter, .nodeMeta],
+            needs: .byContent,
             lists: .onNode, traits: .acceptsPeer, view: ViewTopic.node),
         Route(.get, "/", StatusHandlers.root, of: .status, needs: .free, answeredBy: .thisNode),
         Route(
-            .get, "/v1/catalog/datacenters", CatalogHandlers.datacenters, of: .status, needs: .free,
+            .get, "/v1/catalog/datacenters", CatalogHandlers.datacenters, of: .status, takes: .anyDatacenter,
+            needs: .free,
             answeredBy: .thisNode),
         Route(
-            .get, "/v1/catalog/connect/*", MeshCatalogHandlers.instances, of: .service, needs: .byContent,
+            .get, "/v1/catalog/connect/*", MeshCatalogHandlers.instances, of: .service,
+            takes: [.filter, .nodeMeta, .tag], needs: .byContent,
             lists: .meshEndpoints, stream: .instances, traits: [.acceptsPeer, .acceptsCached],
             view: ViewTopic.meshService),
         Route(
@@ -80,22 +91,27 @@ public enum FrequentRoutes {
 
     private static let health: [Route] = [
         Route(
-            .get, "/v1/health/service/*", HealthHandlers.service, of: .service, needs: .byContent, lists: .instances,
+            .get, "/v1/health/service/*", HealthHandlers.service, of: .service,
+            takes: [.filter, .nodeMeta, .tag, .passing], needs: .byContent, lists: .instances,
             stream: .health, traits: [.acceptsPeer, .acceptsCached, .answersFromCache], view: ViewTopic.service),
         Route(
-            .get, "/v1/health/node/*", HealthHandlers.node, of: .node, needs: .byContent, lists: .onNode,
+            .get, "/v1/health/node/*", HealthHandlers.node, of: .node, takes: [.filter, .nodeMeta], needs: .byContent,
+            lists: .onNode,
             stream: .checks, traits: .acceptsPeer, view: ViewTopic.node),
         Route(
-            .get, "/v1/health/checks/*", HealthHandlers.checks, of: .service, needs: .byContent, lists: .instances,
+            .get, "/v1/health/checks/*", HealthHandlers.checks, of: .service, takes: [.filter, .nodeMeta],
+            needs: .byContent, lists: .instances,
             stream: .checks, traits: .acceptsPeer, view: ViewTopic.service),
         Route(
-            .get, "/v1/health/state/*", HealthHandlers.state, of: .node, needs: .byContent,
+            .get, "/v1/health/state/*", HealthHandlers.state, of: .node, takes: [.filter, .nodeMeta], needs: .byContent,
             lists: .all(.node, .service), stream: .checks, traits: .acceptsPeer, view: ViewTopic.checks),
         Route(
-            .get, "/v1/health/connect/*", MeshCatalogHandlers.health, of: .service, needs: .named(.read, .service),
+            .get, "/v1/health/connect/*", MeshCatalogHandlers.health, of: .service,
+            takes: [.filter, .nodeMeta, .tag, .passing], needs: .named(.read, .service),
             lists: .meshEndpoints, stream: .health, traits: [.acceptsPeer, .acceptsCached], view: ViewTopic.meshService),
         Route(
-            .get, "/v1/health/ingress/*", MeshCatalogHandlers.gateways, of: .service, needs: .named(.read, .service),
+            .get, "/v1/health/ingress/*", MeshCatalogHandlers.gateways, of: .service,
+            takes: [.filter, .nodeMeta, .tag, .passing], needs: .named(.read, .service),
             lists: .ingressGateways, stream: .health, traits: [.acceptsPeer, .acceptsCached]),
     ]
 }

@@ -63,7 +63,8 @@ enum HealthHandlers {
         let filtered: (Registry) throws(APIError) -> Answer<[HealthCheck]> = { registry in
             let answer = near.sorted(query(registry), in: registry, \.node)
             if meta.isEmpty { return answer }
-            return answer.map { checks in
+            let nodes = Answer<Void>(value: (), index: registry.node(named: "").index, watch: [.all(.nodes)])
+            return answer.following(nodes).map { checks in
                 // Hidden checks stay, so that the header does not tell whether their nodes match.
                 checks.filter { check in
                     !check.isVisible(to: request.caller)

@@ -7,10 +7,11 @@ import Units
 
 /// The catalog from the mesh's point of view: the proxies of a service, and the gateways that lead to it.
 enum MeshCatalogHandlers {
-    /// `/v1/catalog/connect/:service`. Consul ignores `?tag` here.
+    /// `/v1/catalog/connect/:service`
     static func instances(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let name = try self.name(request, "service")
         let meta = MetaFilter(request.query)
+        let tags: Set<String> = self.tags(request)
         let filter = try request.filter(.instance)
         let near = Near(request, api)
         // Besides the right for the proxies' own names, which the read checks.
@@ -24,7 +25,7 @@ enum MeshCatalogHandlers {
         return try await api.readRegistrations(request, query) { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 512) { writer in
                 writer.array(instances) {
-                    if meta.admits($1.node), filter.admits($1) {
+                    if meta.admits($1.node), filter.admits($1), $1.service.has(tags) {
                         $0.catalogInstance($1.translated(if: api.translates(request)), peer: request.peer)
                     }
                 }
@@ -49,6 +50,7 @@ enum MeshCatalogHandlers {
     ) async throws(APIError) -> APIResponse {
         let passing = try request.flag("passing") ?? false
         let meta = MetaFilter(request.query)
+        let tags: Set<String> = self.tags(request)
         let filter = try request.filter(.health)
         let near = Near(request, api)
         let query: (Registry) throws(APIError) -> Answer<[ServiceHealth]> = {
@@ -58,7 +60,7 @@ enum MeshCatalogHandlers {
             .json(request, mark: mark, capacity: instances.count * 1024) { writer in
                 writer.array(instances) { writer, instance in
                     if passing, instance.status != .passing { return }
-                    if meta.admits(instance.node), filter.admits(instance) {
+                    if meta.admits(instance.node), filter.admits(instance), instance.service.has(tags) {
                         writer.instance(instance.translated(if: api.translates(request)), peer: request.peer)
                     }
                 }
@@ -76,10 +78,21 @@ enum MeshCatalogHandlers {
         }
     }
 
+    /// In lower case. Consul ignores `?tag` on these routes.
+    private static func tags(_ request: APIRequest) -> Set<String> {
+        Set(request.query.all("tag").map(\.asciiLowercased)).subtracting([""])
+    }
+
     private static func name(_ request: APIRequest, _ what: String) throws(APIError) -> String {
         let name = request.restText
         if name.isEmpty { throw APIError(400, "Missing \(what) name") }
         return name
+    }
+}
+
+extension ServiceInstance {
+    fileprivate func has(_ wanted: Set<String>) -> Bool {
+        wanted.isEmpty || wanted.isSubset(of: self.tags.map(\.asciiLowercased))
     }
 }
 

@@ -13,6 +13,9 @@ enum TxnHandlers {
     static func run(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var decoder = TxnDecoder(api)
         let txn = try decoder.decode(request).withHarmlessGets(for: request.caller)
+        for operation in txn.ops where api.settings.listsKeysByRight && operation.kv.verb == .kvGetTree {
+            try request.require(AccessQuestion(.list, .key, .named(ByteKey(operation.kv.key.array))))
+        }
         let response: APIResponse = try await self.execute(txn, &decoder, api, request)
         if decoder.warnings.isEmpty { return response }
         // A caller without any permission must not fill the log.

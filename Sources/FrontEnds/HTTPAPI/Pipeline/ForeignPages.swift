@@ -1,13 +1,35 @@
+import AccessPolicy
 import ClusterAPI
 import Units
 
 // A browser lets every web page send requests to every address, and a page can choose where its own name points. So a page from
-// elsewhere could use this API with the rights of whoever looks at it. Programs are not affected: they send no `Origin`.
+// elsewhere could use this API with the rights of whoever looks at it. Such a write has an `Origin`, which programs don't send.
+// Such a read has only the page's name in `Host`. A page can't pass for this agent over HTTPS, and it knows no token.
 
 extension HTTPAPI {
     /// Refuses to show the web interface under a foreign name.
     public func refuseForeignName(_ request: APIRequest) throws(APIError) {
         if !self.isOwn(request.host) { throw .foreignName(request.host) }
+    }
+
+    /// Refuses a read that a foreign web page may have sent. A page can set or hide the headers that tell a browser from a
+    /// program. So those don't count at loopback, where programs need no public name.
+    func refuseForeignRead(_ request: APIRequest) throws(APIError) {
+        let headers: RequestHeaders = request.received.headers
+        // Nearly all requests name an IPv4 address.
+        if headers.host.utf8.allSatisfy({ $0 >= UInt8(ascii: ".") && $0 <= UInt8(ascii: ":") }) { return }
+        guard request.method.isRead, !request.isFromAgent, !request.client.isEncrypted,
+            request.client.isAtLoopback || headers.seemsBrowser, !self.isOwn(headers.host)
+        else { return }
+        let name: String = Self.name(in: headers.host)
+        // Nobody can register these in the public DNS.
+        if !name.contains(".") || [".localhost", ".local", ".internal", ".svc"].contains(where: name.hasSuffix) {
+            return
+        }
+        // An unknown token opens less than none.
+        let hasToken: Bool = !request.token.isEmpty && request.token != AccessToken.anonymousSecret
+        if hasToken && self.callers.isEnabled && !self.callers.awaitsFirstServer { return }
+        if !self.isOpen(to: headers.pageOrigin) { throw .foreignName(headers.host) }
     }
 
     /// Refuses a write that a foreign web page sends.
@@ -52,7 +74,7 @@ extension APIError {
     fileprivate static func foreignName(_ host: String) -> APIError {
         APIError(
             403,
-            "Browsers may not use this agent as \"\(host)\", because any web page could have made this name point here. If "
+            "This agent does not respond as \"\(host)\", because any web page could have made this name point here. If "
                 + "the name is yours, add it to http_config.allowed_hosts")
     }
 }

@@ -21,11 +21,7 @@ extension HTTPAPI {
         {
             name = written
         }
-        if self.isThisDatacenter(name) { return nil }
-        guard route.subject == .config, route.method != .get else { return name }
-        // After the last link has ended, the name may stand for entries that are no longer these.
-        let others: [String] = self.cluster.otherDatacenters
-        return (others.isEmpty ? self.mayHaveLinks : others.contains(name)) ? name : nil
+        return self.isThisDatacenter(name) ? nil : name
     }
 
     /// A node may be configured with the name of a linked datacenter by mistake. It must not answer for that one.

@@ -63,6 +63,7 @@ extension HTTPAPI {
             switch admitted.plan {
             case .handler, .handlerAfterRelay: return try await self.handle(admitted, by: route)
             case .relay: return try await self.answerByRelay(admitted)
+            case .server where admitted.acceptsLastResult: return try await self.forwardOrRepeat(admitted)
             case .server: return try await self.forward(admitted, by: self.serverLink)
             case .datacenter: return try await self.answerInOtherDatacenter(admitted)
             case .view, .datacenterView, .peerView: return try await self.answerFromView(admitted, route)
@@ -86,7 +87,9 @@ extension HTTPAPI {
         if let redirection = self.redirectToCleanPath(request) { return .answer(redirection) }
         guard let route = request.route else { return .answer(request.answerWithoutRoute) }
         try self.refuseForbiddenWrite(request)
+        try self.refuseForeignRead(request)
         try request.refuseEnterpriseParameters()
+        try self.refuseIgnoredConditions(of: request, route)
         try request.readIdempotencyKey(for: route)
         try self.refuseUnavailable(route, request)
         try request.checkCacheControl(for: route)

@@ -220,7 +220,11 @@ extension HTTPAPI {
         _ headerRules: AnswerCache.HeaderRules, _ request: APIRequest, _ options: ReadOptions, _ view: ReadView,
         _ index: UInt64
     ) -> ReadHeaders {
-        headerRules.isCatalog ? self.catalogMark(request, options, view, index: index) : ReadHeaders(view, index: index)
+        var mark: ReadHeaders =
+            headerRules.isCatalog
+            ? self.catalogMark(request, options, view, index: index) : ReadHeaders(view, index: index)
+        mark.raiseIndex(to: self.rightsIndex(of: request))
+        return mark
     }
 
     /// The response with these keys, which the caller may read. Large ones are encoded and compressed once for all their readers.
@@ -279,13 +283,13 @@ extension HTTPAPI {
             // The version is read before the body is written. So the body may contain newer outputs, but never older ones.
             let shown = self.outputs(for: headerRules)
             // Nothing has changed while the request waited.
-            if let index = mark.index,
+            if let index = mark.rowsIndex ?? mark.index,
                 let found = self.answerCache.body(key, index: index, rowsHash: mark.rowsHash, shown)
             {
                 return APIResponse(cached: found.body, mark: mark)
             }
             var response = try reply(value, mark)
-            if response.status == 200, case .json = response.content, let index = mark.index {
+            if response.status == 200, case .json = response.content, let index = mark.rowsIndex ?? mark.index {
                 response.cached = self.answerCache.store(
                     response.body, as: key, index: index, shown, headerRules, mark: mark, began: request.began)
             }

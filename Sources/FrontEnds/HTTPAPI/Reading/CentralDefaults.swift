@@ -18,6 +18,11 @@ struct CentralDefaults {
     private(set) var isReduced: Bool = false
     /// An entry or a block that can't be read. Then the merged blocks are incomplete, and must not be shown.
     private(set) var unreadable: String?
+    /// The size of the merged blocks. Each has its own copy of the defaults.
+    private var bytes: Int = 0
+
+    /// True if no response can hold the blocks. Further ones are not merged then.
+    var isTooLarge: Bool { self.bytes > JSONLimit.answerBytes }
 
     /// The fields of `service-defaults` that become keys of a proxy's `Config`.
     private static let proxyKeys: [String: String] = [
@@ -42,7 +47,7 @@ struct CentralDefaults {
 
     mutating func merge(into service: inout ServiceInstance) {
         let isSidecar: Bool = service.kind == "connect-proxy"
-        guard isSidecar || service.kind.hasSuffix("-gateway") else { return }
+        guard isSidecar || service.kind.hasSuffix("-gateway"), !self.isTooLarge else { return }
         let written: Fields =
             service.proxyJSON.isEmpty ? [:] : self.parse(service.proxyJSON, of: "the Proxy block of \"\(service.id)\"")
         let shared: Fields = self.entry(.proxyDefaults, "global")
@@ -66,6 +71,7 @@ struct CentralDefaults {
         // An entry may have values that a registration may not. Then only the order of the fields is unusual.
         let merged = JSONValue(block)
         service.proxyJSON = (try? CanonicalJSON.proxy(merged)) ?? merged.encoded()
+        self.bytes += service.proxyJSON.count
     }
 
     /// A transparent proxy also gets an upstream for each override, and `*` for the defaults.

@@ -1,4 +1,5 @@
 import AccessPolicy
+import JSON
 import Logging
 import MeshPolicy
 import Registry
@@ -120,6 +121,10 @@ extension Answer where Value: AccessFiltered & WithRegistrations {
         answer.value.merge(&defaults)
         if case .view = request.source, defaults.wereRead || defaults.isReduced {
             throw APIError(500, "merge-central-config: a view has no config entries")
+        }
+        if defaults.isTooLarge {
+            throw APIError(
+                413, "the response is larger than \(JSONLimit.answerBytes) bytes: ask without ?merge-central-config")
         }
         if let what = defaults.unreadable { throw APIError(500, "merge-central-config: \(what) can't be read") }
         for kind in [ConfigEntry.Kind.proxyDefaults, .serviceDefaults] where defaults.wereRead {

@@ -82,21 +82,23 @@ extension HTTPAPI {
         if let first = first.take() { view = first } else { view = try await self.firstView(request, options) }
         try self.checkStillWanted(request)
         var answer = try query(view.registry)
-        if options.index > 0 && answer.index <= options.index {
+        let lowest: UInt64 = self.rightsIndex(of: request)
+        var index: UInt64 = max(answer.index, lowest)
+        if options.index > 0 && index <= options.index {
             // Nothing tells of a new history in another datacenter, or of changes without a view.
-            let isBrief: Bool = request.source.isFetched || request.readsFarView && options.index > max(answer.index, 1)
+            let isBrief: Bool = request.source.isFetched || request.readsFarView && options.index > max(index, 1)
             let longest: Nanoseconds = isBrief ? .seconds(1) : Nanoseconds(.max)
             var pause =
                 request.phase.wait
                 ?? BlockingWait(
-                    first: answer.index, began: self.surroundings.now(),
+                    first: index, began: self.surroundings.now(),
                     time: min(longest, self.time(of: options, request)))
             // A lower index than before means that the state was replaced by a backup, or that tombstones were
             // collected. The client then starts again from there.
-            while answer.index <= options.index && answer.index >= pause.first {
+            while index <= options.index && index >= pause.first {
                 let left = pause.deadline.since(self.surroundings.now())
                 if left == .zero || request.connection?.ending == .draining { break }
-                if self.isFromOtherHistory(request, isAhead: options.index > answer.index, pause) { break }
+                if self.isFromOtherHistory(request, isAhead: options.index > index, pause) { break }
                 (pause.seen, pause.watch) = (view.registry.appliedIndex, answer.watch)
                 if request.phase.allowsParking, case .server = request.source {
                     return APIResponse(result: .parked(try ParkedRead(self, request, pause, quick)))
@@ -108,11 +110,13 @@ extension HTTPAPI {
                 if let response = quick?(view) { return response }
                 request.received.budget?.renew()
                 answer = try query(view.registry)
+                index = max(answer.index, lowest)
             }
         }
         var mark =
             isCatalog
             ? self.catalogMark(request, options, view, index: answer.index) : ReadHeaders(view, index: answer.index)
+        mark.raiseIndex(to: lowest)
         if !request.caller.isUnlimited, answer.value.removeHidden(from: request.caller) {
             // Callers without a token are not told that there is more.
             mark.isFiltered = request.caller.kind == .token
@@ -130,7 +134,8 @@ extension HTTPAPI {
         guard quick != nil, options.index > 0, case .server = request.source, request.connection?.ending == nil,
             let view = try self.server.currentView, view.knownLeader
         else { return .needsTask }
-        let answer = try query(view.registry)
+        var answer = try query(view.registry)
+        answer.index = max(answer.index, self.rightsIndex(of: request))
         guard answer.index <= options.index else { return .needsTask }
         var pause = BlockingWait(
             first: answer.index, began: self.surroundings.now(), time: self.time(of: options, request))

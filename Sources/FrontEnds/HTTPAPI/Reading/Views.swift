@@ -1,6 +1,7 @@
 import AccessPolicy
 import ClusterAPI
 import Registry
+import Synchronization
 import Units
 
 // Reads that a client agent answers from its views, because they don't need the newest state (`?stale`, `?cached`).
@@ -72,7 +73,7 @@ extension APIRequest {
     }
 
     /// The maximum age that the client accepts if no server answers (`stale-if-error`, RFC 5861).
-    fileprivate var greatestAgeAfterError: Nanoseconds? {
+    var greatestAgeAfterError: Nanoseconds? {
         guard self.query.has("cached") else { return nil }
         let name: String = "stale-if-error="
         for part in self.cacheControl.split(separator: ",") {
@@ -90,6 +91,10 @@ extension HTTPAPI {
         guard let found = await self.topicView(for: request, route) else {
             return try await self.revalidate(request, route)
         }
+        if self.mayLackChanges(found.view, for: request) {
+            guard (try? await self.surroundings.pause(.milliseconds(500))) != nil else { throw .clientGone }
+            self.settledRights.max(request.caller.rightsIndex, ordering: .relaxed)
+        }
         var request: APIRequest = request
         request.source = .view(found.topic, isCacheHit: found.view.wasThere)
         if request.mergesDefaults {
@@ -103,6 +108,13 @@ extension HTTPAPI {
             return try await self.askInPlaceOfView(
                 request.asking(with: request.query.parameters.filter { $0.name != "index" }))
         }
+    }
+
+    /// True if the answer would have the index of a change of rights, while earlier changes of the view may still be on their
+    /// way. They would not raise that index. Servers send them within 250 ms.
+    private func mayLackChanges(_ found: TopicView, for request: APIRequest) -> Bool {
+        let index: UInt64 = self.rightsIndex(of: request)
+        return index > self.settledRights.load(ordering: .relaxed) && index > found.view.reading { $0.shownIndex }
     }
 
     /// The agent's view for this request. Nil if there is none or it is too old. Then a server must answer.
@@ -120,15 +132,20 @@ extension HTTPAPI {
         _ request: APIRequest, _ route: Route
     ) async throws(APIError) -> APIResponse {
         guard let age = request.greatestAgeAfterError else { return try await self.askInPlaceOfView(request) }
-        let response: APIResponse
-        do throws(APIError) {
-            response = try await self.askInPlaceOfView(request)
-        } catch {
-            response = error.response
+        func fallback() -> (ViewTopic, TopicView)? {
+            guard let topic = self.topic(for: request, route), let found = self.cluster.readyView(of: topic) else {
+                return nil
+            }
+            return found.view.lastContact <= age ? (topic, found) : nil
         }
-        guard response.status >= 500, let topic = self.topic(for: request, route),
-            let found = self.cluster.readyView(of: topic), found.view.lastContact <= age
-        else { return response }
+        var response: APIResponse = APIError(ClusterError.noServers).response
+        // A known outage is an error already.
+        if self.forwarder?.isAway != true || fallback() == nil {
+            do throws(APIError) { response = try await self.askInPlaceOfView(request) } catch {
+                response = error.response
+            }
+        }
+        guard response.status >= 500, let (topic, found) = fallback() else { return response }
         var request: APIRequest = request
         request.source = .view(topic, isCacheHit: found.wasThere)
         request.skipsDefaults = true
@@ -139,7 +156,7 @@ extension HTTPAPI {
     func readyView(for request: APIRequest, _ route: Route) -> (topic: ViewTopic, view: TopicView)? {
         if request.mergesDefaults { return nil }
         guard let topic = self.topic(for: request, route), let found = self.cluster.readyView(of: topic),
-            request.accepts(found)
+            request.accepts(found), !self.mayLackChanges(found, for: request)
         else { return nil }
         return (topic, found)
     }

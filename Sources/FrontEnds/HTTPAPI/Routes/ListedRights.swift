@@ -46,6 +46,20 @@ extension HTTPAPI {
     /// Nil on a client agent.
     public var newestState: Registry? { (try? self.server)?.currentView?.registry }
 
+    /// The lowest index of an answer to the request. A list changes with its caller's rights, too. A single record keeps its own
+    /// index, which clients use for `?cas`. The indexes of another datacenter can't be compared with ours.
+    func rightsIndex(of request: APIRequest) -> UInt64 {
+        guard request.caller.rightsIndex > 0, !request.readsFarView, let route = request.route else { return 0 }
+        let isList: Bool =
+            switch route.subject {
+            case .acl, .query, .intention: true
+            case .config: route.lists?.find(self, request).isEmpty == false
+            case .key: route.lists != nil || request.query.has("recurse") || request.query.has("keys")
+            case .session, .service, .node, .event, .operator, .status, .agent: route.lists != nil
+            }
+        return isList ? request.caller.rightsIndex : 0
+    }
+
     /// Records what a request asks for and is allowed to get.
     func noteListed(_ request: APIRequest, _ route: Route) {
         guard let listed = route.lists, self.uses != nil else { return }

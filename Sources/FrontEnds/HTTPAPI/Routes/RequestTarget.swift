@@ -54,6 +54,8 @@ public struct Query: Sendable {
     }
 
     public private(set) var parameters: [Parameter] = []
+    /// True if the query had `recurse=false` or `keys=false`, which `parameters` lacks.
+    private(set) var hadFalseFlag: Bool = false
 
     public init() {}
 
@@ -70,6 +72,13 @@ public struct Query: Sendable {
             }
             start = end + 1
         }
+        // Consul ignores the values of these. But a client that writes `false` means a single key.
+        if self.parameters.contains(where: Self.isFalseFlag) {
+            let names: [String] = self.parameters.filter(Self.isFalseFlag).map(\.name)
+            let (isRecurse, isKeys): (Bool, Bool) = (names.contains("recurse"), names.contains("keys"))
+            self.parameters.removeAll { isRecurse && $0.name == "recurse" || isKeys && $0.name == "keys" }
+            self.hadFalseFlag = true
+        }
         // Consul takes this spelling too. Without it, a deletion for another datacenter would hit this one.
         guard let alias = self.first("datacenter"), self["dc"].isEmpty else { return }
         // No other value may stay, so that the query means the same when it is encoded and parsed again.
@@ -81,6 +90,11 @@ public struct Query: Sendable {
         var text = text
         guard let query = text.withUTF8({ Query($0) }) else { return nil }
         self = query
+    }
+
+    private static func isFalseFlag(_ parameter: Parameter) -> Bool {
+        (parameter.name == "recurse" || parameter.name == "keys")
+            && ["0", "f", "false", "no", "off"].contains(parameter.value.asciiLowercased)
     }
 
     private static func parameter(_ bytes: UnsafeBufferPointer<UInt8>) -> Parameter? {
@@ -117,12 +131,6 @@ public struct Query: Sendable {
 
     public func all(_ name: String) -> [String] {
         self.parameters.compactMap { $0.name == name ? $0.value : nil }
-    }
-
-    func without(_ name: String) -> Query {
-        var rest: Query = self
-        rest.parameters.removeAll { $0.name == name }
-        return rest
     }
 
     /// Sorts the parameters by name and escapes them, like Go's `url.Values.Encode`.

@@ -17,9 +17,7 @@ public final class Route: Sendable {
 
     /// What a route is about.
     public enum Subject: Sendable {
-        case key, session, service, node, query, event, intention, `operator`, status
-        /// Writes ignore an unknown `?dc`, because Consul sends them to the primary.
-        case config
+        case key, session, service, node, query, event, intention, config, `operator`, status
         /// The node that is asked. Everyone may use these routes until the node has reached its first server.
         case agent
         /// These routes answer 401 while access control is off.
@@ -33,7 +31,7 @@ public final class Route: Sendable {
         case thisNode
         /// The process that gets the request, also if an agent sends it.
         case thisNodeAlsoForAgents
-        /// A server, from what it knows itself: `?dc` and `Cache-Control` mean nothing. A client agent forwards the request.
+        /// A server, from what it knows itself: no other datacenter can be asked. A client agent forwards the request.
         case serverOfAgent
     }
 
@@ -44,7 +42,7 @@ public final class Route: Sendable {
         /// The value of a key.
         case value
         case transaction
-        /// It has no limit. The handler reads it from `APIRequest.stream`.
+        /// A backup. The handler reads it from `APIRequest.stream`.
         case stream
     }
 
@@ -92,6 +90,8 @@ public final class Route: Sendable {
         public static var small: Traits { Traits(rawValue: 1 << 11) }
         /// All clients of a node ask for the same list, so a client agent joins their calls: see `SharedReads`.
         public static var sharesCalls: Traits { Traits(rawValue: 1 << 12) }
+        /// With `?cached` or `?stale`, a client agent repeats the last result while its servers fail. For reads without a view.
+        public static var keepsLastResult: Traits { Traits(rawValue: 1 << 13) }
         /// A secondary datacenter lets its primary answer.
         public static var sharedWrite: Traits { Traits(rawValue: 1 << 14) }
         /// The handler sets `cached`, so an agent tells its server which body it has. `answersFromCache` implies this.
@@ -103,6 +103,7 @@ public final class Route: Sendable {
     public let pattern: StaticString
     let handler: Handler
     let subject: Subject
+    let takes: Conditions
     public let needs: RouteNeed
     let lists: ListedRights?
     let answeredBy: Answerer
@@ -119,6 +120,7 @@ public final class Route: Sendable {
     let crossesLinks: Bool
 
     /// - Parameters:
+    ///   - takes: the conditions that the handler obeys. A request with another one is refused.
     ///   - needs: the right that is checked before the handler runs.
     ///   - lists: what callers need to see the whole answer. Nil if the handler asks for it itself.
     ///   - retry: `.numbered` for a write of exactly one command. It then accepts `Idempotency-Key`, too. The default is
@@ -128,7 +130,8 @@ public final class Route: Sendable {
     ///   - onLoop: answers quick requests, see `APIRequest.isQuick`.
     public init(
         _ method: APIMethod, _ pattern: StaticString, _ handler: @escaping Handler, of subject: Subject,
-        needs: RouteNeed, lists: ListedRights? = nil, answeredBy: Answerer = .servers, body: Body = .other,
+        takes: Conditions = [], needs: RouteNeed, lists: ListedRights? = nil, answeredBy: Answerer = .servers,
+        body: Body = .other,
         audit: Audit? = nil, retry: ForwardRetry? = nil, stream: ListKind? = nil, traits: Traits = [],
         view: (@Sendable (APIRequest) -> ViewTopic?)? = nil, onLoop: LoopHandler? = nil
     ) {
@@ -137,6 +140,7 @@ public final class Route: Sendable {
         let handler: Handler = traits.contains(.asksProvider) ? HTTPAPI.namingOwner(handler) : handler
         self.handler = traits.contains(.sharedWrite) ? HTTPAPI.atPrimary(handler) : handler
         self.subject = subject
+        self.takes = takes
         self.needs = needs
         self.lists = lists
         self.answeredBy = answeredBy

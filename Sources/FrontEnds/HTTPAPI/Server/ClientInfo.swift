@@ -1,3 +1,4 @@
+import AccessPolicy
 import ClusterAPI
 import Logging
 import NIOCore
@@ -12,6 +13,11 @@ public struct ClientInfo: Sendable {
     var mayWrite = true
     /// The client's address, if its tokens cross a network unencrypted. Nil while access control is off.
     var exposedAddress: String?
+    var isEncrypted: Bool = false
+    /// True if the client has connected to a loopback address.
+    var isAtLoopback: Bool = false
+    /// True for a client on another machine.
+    var isElsewhere: Bool = false
     /// True for HTTP/2, whose requests share a socket.
     var isMultiplexed: Bool = false
     /// Nil without a connection.
@@ -32,10 +38,23 @@ extension HTTPAPI {
         var client = ClientInfo(address: address)
         client.recent = RecentLane()
         if let mayWrite = self.settings.mayWrite { client.mayWrite = mayWrite(address) }
-        if !isEncrypted, self.callers.isEnabled, Self.isElsewhere(address, from: own) {
-            client.exposedAddress = address
-        }
+        (client.isEncrypted, client.isElsewhere) = (isEncrypted, Self.isElsewhere(address, from: own))
+        client.isAtLoopback = own.map { IPAddress($0) != nil && !Self.isElsewhere($0, from: nil) } ?? false
+        if !isEncrypted, self.callers.isEnabled, client.isElsewhere { client.exposedAddress = address }
         return client
+    }
+
+    /// Call this before a request registers a script check. Without default deny, everybody who reaches the port could run programs.
+    public func admitScript(of request: APIRequest) throws(APIError) {
+        // A reverse proxy on this machine names its client.
+        guard request.client.isElsewhere || Self.isElsewhere(request.clientAddress, from: request.client.address)
+        else { return }
+        // `refuseForbiddenWrite` has checked the address.
+        if self.settings.mayWrite != nil || !request.caller.isUnlimited && self.defaultPolicy == "deny" { return }
+        throw APIError(
+            403,
+            "Another machine may not register a script check here. Besides enable_script_checks, that needs "
+                + "acl.default_policy = \"deny\", or its address in http_config.allow_write_http_from")
     }
 
     /// False for a Unix socket, for loopback, and for a client that uses this machine's own address.

@@ -163,6 +163,9 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
             return self.accept(.malformed(head, complaint), context: context)
         }
         switch self.api.bodyRule(for: head) {
+        case .stream where head.contentLength ?? 0 > self.api.limit(of: .stream):
+            self.state = .discarding
+            self.accept(.tooLarge(head, size: head.contentLength ?? 0), context: context)
         case .stream:
             self.state = .streaming
             self.continueIfAsked(head, context: context)

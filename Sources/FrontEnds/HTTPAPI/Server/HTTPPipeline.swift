@@ -1,3 +1,4 @@
+import Fairness
 import NIOCore
 import NIOHTTP1
 import NIOHTTP2

@@ -2,6 +2,7 @@ import ClusterAPI
 import Forwarding
 import NIOCore
 import NIOHTTP1
+import Registry
 import Units
 
 // Converts requests from a socket for the routes, and the answers back.
@@ -12,12 +13,13 @@ extension HTTPAPI {
         return kind == .stream ? .stream : .collect(limit: self.limit(of: kind))
     }
 
-    /// In bytes, for a body that is collected.
+    /// In bytes. The only streams are backups.
     func limit(of kind: Route.Body) -> Int {
         switch kind {
         case .value: self.settings.kvMaximumValue.rawValue
         case .transaction: self.transactionLimit
-        case .stream, .other: self.settings.maximumBody.rawValue
+        case .stream: Int(Registry.largestRestore)
+        case .other: self.settings.maximumBody.rawValue
         }
     }
 
@@ -35,7 +37,8 @@ extension HTTPAPI {
         return switch kind {
         case .value: self.tooLarge(size, limit, "kv_max_value_size")
         case .transaction: self.tooLarge(size, limit, "txn_max_req_len")
-        case .stream, .other: "Request body too large, max size: \(limit) bytes"
+        case .stream: "the backup is larger than \(limit) bytes"
+        case .other: "Request body too large, max size: \(limit) bytes"
         }
     }
 

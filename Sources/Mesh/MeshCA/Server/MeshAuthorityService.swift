@@ -353,6 +353,7 @@ public final class MeshAuthorityService: Sendable {
         var lastWarning: Instant?
         var lastFailure: ClusterError?
         var nextTidying: Instant = .start
+        var hasCompared: Bool = false
         while !Task.isCancelled {
             let registry = self.cluster.currentView?.registry
             let isThere = registry?.document(MeshAuthorityState.kind, MeshAuthorityState.name).value != nil
@@ -361,6 +362,10 @@ public final class MeshAuthorityService: Sendable {
             if nextTidying <= self.surroundings.now() {
                 nextTidying = self.surroundings.now() + .seconds(50)
                 self.issued.withLock { $0.forgetEnded(at: self.clock()) }
+            }
+            if !hasCompared, let registry, let (state, _) = try? self.state(in: registry) {
+                hasCompared = true
+                self.warn(ofSettingsUnlike: state.settings)
             }
             guard self.leads(), let registry, registry.hasDocuments else { continue }
             do throws(ClusterError) {
@@ -372,6 +377,20 @@ public final class MeshAuthorityService: Sendable {
                 }
             }
             self.warn(&lastWarning)
+        }
+    }
+
+    /// The server's own settings count only for the first CA. A default value is taken for one that is not set.
+    private func warn(ofSettingsUnlike stored: MeshAuthoritySettings) {
+        let lives: [(key: String, path: KeyPath<MeshAuthoritySettings, Int64>)] = [
+            ("leaf_cert_ttl", \.leafLife), ("intermediate_cert_ttl", \.intermediateLife), ("root_cert_ttl", \.rootLife),
+        ]
+        for (key, path) in lives {
+            let own: Int64 = self.settings[keyPath: path]
+            if own == stored[keyPath: path] || own == MeshAuthoritySettings()[keyPath: path] { continue }
+            self.logger.warning(
+                "a key of connect.ca_config has no effect, because the CA exists: use serai connect ca set-config",
+                metadata: ["key": "\(key)", "seconds": "\(own)", "current": "\(stored[keyPath: path])"])
         }
     }
 

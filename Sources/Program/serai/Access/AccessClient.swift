@@ -75,9 +75,15 @@ public struct AccessClient {
         return answer.status == 404 || answer.refusal?.cause == .noSuchToken
     }
 
-    func id(_ kind: AccessKind, _ object: ObjectOptions) async throws -> String {
+    /// - Parameter renames: true if a name beside the id is the new one. Otherwise both must mean the same object.
+    func id(_ kind: AccessKind, _ object: ObjectOptions, renames: Bool = false) async throws -> String {
         if object.isEmpty { throw CommandFailure("Must specify either the -id or -name parameters") }
-        return try await self.id(kind, id: object.id, name: object.name)
+        let id: String = try await self.id(kind, id: object.id, name: object.name)
+        guard !renames, object.id?.isEmpty == false, let name = object.name, !name.isEmpty else { return id }
+        guard try await self.id(kind, id: nil, name: name) == id.lowercased() else {
+            throw CommandFailure("Error! -id and -name don't mean the same \(kind.rawValue): use one of the two")
+        }
+        return id
     }
 
     func delete(_ kind: AccessKind, _ id: String) async throws {

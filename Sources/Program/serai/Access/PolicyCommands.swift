@@ -68,7 +68,7 @@ struct ACLPolicyUpdate: AsyncParsableCommand {
 
     func run() async throws {
         let client = try AccessClient(self.api)
-        let id = try await client.id(.policy, self.object)
+        let id = try await client.id(.policy, self.object, renames: true)
         let path = AccessKind.policy.path(of: id)
         var policy = AccessObject(["ID": .string(id)])
         if !self.replaces { policy = try await client.object(path, failing: "Error reading policy \"\(id)\"") }

@@ -32,12 +32,16 @@ CORRECTED = {
     # A secondary datacenter did not list its intermediate.
     "/v1/connect/ca/roots": r'\S+\.IntermediateCerts was null, is \["-----BEGIN ',
 }
+# These show parts of other records. Up to 0.6.0, their indexes did not count those.
+FOLLOWING = ("/v1/acl/token", "/v1/acl/role", "/v1/config/api-gateway", "/v1/config/http-route", "/v1/config/tcp-route")
 
 
 def is_corrected(path: str, difference: str) -> bool:
     # Consul.NET can't read a number with the highest bit.
     if serial := re.fullmatch(r"\.body\.Roots\[\d+\]\.SerialNumber was (\d+), is (\d+)", difference):
         return int(serial[1]) - int(serial[2]) == 2**63
+    if (moved := re.fullmatch(r"\.index was (\d+), is (\d+)", difference)) and path.startswith(FOLLOWING):
+        return int(moved[1]) < int(moved[2])
     return any(path.startswith(start) and re.match(what, difference) for start, what in CORRECTED.items())
 
 

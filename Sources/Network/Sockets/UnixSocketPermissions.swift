@@ -42,7 +42,7 @@ public struct UnixSocketPermissions: Sendable, Equatable {
     }
 
     /// The socket already accepts connections before this call. If there is a `mode`, only its owner can connect until then.
-    func apply(to path: String) async throws(Failure) {
+    public func apply(to path: String) async throws(Failure) {
         let result: Result<Void, Failure>
         do {
             result = try await NIOThreadPool.singleton.runIfActive {

@@ -1,13 +1,12 @@
-import Fairness
 import NIOCore
 import Threads
 
 /// Passes the input of an HTTP/2 connection on in slices, in turns with other callers. One read from its socket can open
 /// thousands of streams, which would hold up the event loop for a quarter of a second.
-final class SlicedInput: ChannelDuplexHandler {
-    typealias InboundIn = ByteBuffer
-    typealias InboundOut = ByteBuffer
-    typealias OutboundIn = NIOAny
+public final class SlicedInput: ChannelDuplexHandler {
+    public typealias InboundIn = ByteBuffer
+    public typealias InboundOut = ByteBuffer
+    public typealias OutboundIn = NIOAny
 
     /// A turn ends after this many bytes, or after this many frames.
     private static let turn: (bytes: Int, frames: Int) = (64 << 10, 8)
@@ -23,9 +22,9 @@ final class SlicedInput: ChannelDuplexHandler {
     private var isWaiting: Bool = false
     private var wantsRead: Bool = false
 
-    init(_ turns: LoopTurns, as owner: Owner) { (self.turns, self.owner) = (turns, owner) }
+    public init(_ turns: LoopTurns, as owner: Owner) { (self.turns, self.owner) = (turns, owner) }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    public func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes: ByteBuffer = self.unwrapInboundIn(data)
         if self.unread.readableBytes == 0 {
             self.unread = bytes
@@ -35,11 +34,11 @@ final class SlicedInput: ChannelDuplexHandler {
         }
     }
 
-    func channelReadComplete(context: ChannelHandlerContext) {
+    public func channelReadComplete(context: ChannelHandlerContext) {
         if !self.isWaiting { self.takeTurn(context) }
     }
 
-    func read(context: ChannelHandlerContext) {
+    public func read(context: ChannelHandlerContext) {
         if self.isWaiting { self.wantsRead = true } else { context.read() }
     }
 

@@ -1,0 +1,55 @@
+import ClusterAPI
+import Units
+
+extension Route {
+    /// The parameters that narrow a request. A route that ignored one would show, change or delete more than the client means.
+    public struct Conditions: OptionSet, Sendable {
+        public let rawValue: UInt16
+        public init(rawValue: UInt16) { self.rawValue = rawValue }
+
+        public static var filter: Conditions { Conditions(rawValue: 1 << 0) }
+        public static var nodeMeta: Conditions { Conditions(rawValue: 1 << 1) }
+        public static var tag: Conditions { Conditions(rawValue: 1 << 2) }
+        public static var passing: Conditions { Conditions(rawValue: 1 << 3) }
+        public static var separator: Conditions { Conditions(rawValue: 1 << 4) }
+        public static var cas: Conditions { Conditions(rawValue: 1 << 5) }
+        /// `?acquire` and `?release`.
+        public static var lock: Conditions { Conditions(rawValue: 1 << 6) }
+        public static var dryRun: Conditions { Conditions(rawValue: 1 << 7) }
+        /// The node answers itself, and its answer is right for every `?dc`. Consul's Go client adds the datacenter of its
+        /// configuration to all requests, also to those that ask who the agent is.
+        public static var anyDatacenter: Conditions { Conditions(rawValue: 1 << 8) }
+    }
+
+    /// False if the parameter narrows the request, and the handler would ignore it. Clients send empty ones for "not set".
+    fileprivate func obeys(_ parameter: Query.Parameter, at datacenter: @autoclosure () -> String) -> Bool {
+        let value: String = parameter.value
+        return switch parameter.name {
+        case "filter": value.isEmpty || self.takes.contains(.filter)
+        case "node-meta": value.isEmpty || self.takes.contains(.nodeMeta)
+        case "tag": value.isEmpty || self.takes.contains(.tag)
+        case "separator": value.isEmpty || self.takes.contains(.separator)
+        case "cas": value.isEmpty || self.takes.contains(.cas)
+        case "acquire", "release": value.isEmpty || self.takes.contains(.lock)
+        case "peer": value.isEmpty || self.traits.contains(.acceptsPeer)
+        case "passing": self.takes.contains(.passing) || goBool(value) == false
+        case "dry-run": self.takes.contains(.dryRun) || goBool(value) == false
+        case "dc" where self.answeredBy == .thisNode || self.answeredBy == .serverOfAgent:
+            value.isEmpty || self.takes.contains(.anyDatacenter) || equalsIgnoringCase(value.utf8, datacenter().utf8)
+        default: true
+        }
+    }
+}
+
+extension HTTPAPI {
+    /// This comes before the plan, because an older server or a Consul behind this node would ignore the parameter, too.
+    func refuseIgnoredConditions(of request: APIRequest, _ route: Route) throws(APIError) {
+        for parameter in request.query.parameters where !route.obeys(parameter, at: self.cluster.identity.datacenter) {
+            guard parameter.name == "dc" else {
+                throw APIError(400, "?\(parameter.name) is not supported by \(route.name): leave it out")
+            }
+            let own: String = self.cluster.identity.datacenter
+            throw APIError(400, "?dc: \(route.name) works only in the agent's own datacenter, \(own)")
+        }
+    }
+}

@@ -1,0 +1,40 @@
+import HTTPAPI
+import JSON
+import MeshPolicy
+import Units
+
+// Consul, or one of its older versions, takes some requests in a wider sense than Serai does. Those must not reach it.
+extension APIRequest {
+    /// True if the route's own handler must answer, from the mirror. It then changes nothing.
+    /// - Throws: 400 if neither of the two can obey the request.
+    func needsMirror(_ route: RelayedRoute) throws(APIError) -> Bool {
+        let pattern: String = self.relayedRoute?.pattern.description ?? ""
+        if route == .write { return try self.flag("dry-run") == true || self.namesOtherEntry(pattern) }
+        guard let name = Self.ignored[pattern]?.first(where: { self.query.all($0).contains { !$0.isEmpty } }) else {
+            return false
+        }
+        if route == .discovery, !self.query.has("consistent") { return true }
+        throw APIError(
+            400, "Consul owns the data until serai migrate finish, and may ignore ?\(name) here: leave it out")
+    }
+
+    private static let ignored: [String: [String]] = [
+        "/v1/catalog/services": ["filter"], "/v1/config/*": ["filter"], "/v1/session/list": ["filter"],
+        "/v1/session/node/*": ["filter"], "/v1/catalog/node/*": ["node-meta"], "/v1/health/node/*": ["node-meta"],
+        "/v1/catalog/node-services/*": ["node-meta"], "/v1/catalog/connect/*": ["tag"], "/v1/health/connect/*": ["tag"],
+        "/v1/health/ingress/*": ["tag"],
+    ]
+
+    /// True for a kind with a single entry, and another name than that one's. The handler refuses it.
+    private func namesOtherEntry(_ pattern: String) -> Bool {
+        var parts: [String] = []
+        if pattern == "/v1/config/*" {
+            parts = self.restText.split(separator: "/", maxSplits: 1).map(String.init)
+        } else if pattern == "/v1/config", let fields = try? JSONFields(try self.json(), type: "") {
+            parts = [fields["Kind"]?.text ?? "", fields["Name"]?.text ?? ""]
+        }
+        guard parts.count == 2, let kind = ConfigEntry.Kind(rawValue: parts[0]) else { return false }
+        do { try kind.check(name: parts[1]) } catch { return true }
+        return false
+    }
+}
