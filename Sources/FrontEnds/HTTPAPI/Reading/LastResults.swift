@@ -12,8 +12,9 @@ struct LastResult: Sendable {
 }
 
 extension APIRequest {
+    /// The node's own requests have no connection. They keep their results themselves, and report a failure.
     var acceptsLastResult: Bool {
-        self.has(.keepsLastResult) && !self.isBlocking && !self.query.has("consistent")
+        self.has(.keepsLastResult) && self.connection != nil && !self.isBlocking && !self.query.has("consistent")
             && (self.query.has("cached") || self.query.has("stale"))
     }
 }
@@ -30,7 +31,11 @@ extension HTTPAPI {
         if link.isAway, let last = self.lastResult(key, for: caller, request) { return last }
         let response: APIResponse
         do throws(APIError) { response = try await self.forward(request, by: link) } catch { response = error.response }
-        if response.status >= 500 { return self.lastResult(key, for: caller, request) ?? response }
+        if response.status >= 500 {
+            // A failure of a server that responds may mean that the link to the other datacenter has ended.
+            guard link.isAway || self.isThisDatacenter(request.query["dc"]) else { return response }
+            return self.lastResult(key, for: caller, request) ?? response
+        }
         if response.status == 429 { return response }
         guard response.status == 200, response.stream == nil else {
             // A deleted query must not come back.
