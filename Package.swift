@@ -282,11 +282,16 @@ let modules: [Module] = [
         ],
         products: [nioPosix], tested: false, optimized: false),
     Module(
+        path: "Mesh/EnvoyMessages", imports: ["Units", "EnvoyProtocol", "MeshPolicy"], products: [protobuf],
+        tested: false),
+    Module(path: "Mesh/EnvoyMetrics", imports: ["Units", "LocalAgent"]),
+    Module(
         path: "Mesh/Xds",
         imports: [
             "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
             "CatalogFilters", "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA",
-            "LocalAgent", "Files", "Transport", "MeshAddresses", "Threads", "Sockets",
+            "LocalAgent", "Files", "Transport", "MeshAddresses", "Threads", "Sockets", "EnvoyMetrics",
+            "EnvoyMessages",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testImports: ["HCL"]),
@@ -439,7 +444,9 @@ let modules: [Module] = [
     // A program of its own, beside the agent.
     Module(
         path: "Mesh/SidecarProxy",
-        imports: ["Units", "JSON", "APIModel", "MeshPolicy", "Threads", "APIClient", "APIAnswers", "Sockets"],
+        imports: [
+            "Units", "JSON", "APIModel", "MeshPolicy", "Threads", "APIClient", "APIAnswers", "Sockets", "Cryptography",
+        ],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testImports: ["Certificates"]),
     Module(

@@ -53,6 +53,7 @@ public struct ServiceRow<Block: Decodable & Sendable>: Decodable, Sendable {
     var Service: String?
     public var Kind: String?
     public var Tags: [String]?
+    public var Meta: [String: String]?
     var Address: String?
     public var Port: Int?
     public var Ports: [ProxyBlock.NamedPort]?

@@ -6,8 +6,7 @@ import Units
 
 extension ConfigEntry {
     public static let revocationWarning: String =
-        "if the protocol is tcp, this change also closes the open connections of allowed callers, "
-        + "and a denied caller can still read what the service sends before the caller's first bytes"
+        "this change also closes the open connections and streams of allowed callers, after Envoy's drain time"
 
     /// A sentence for each field whose change closes such connections. Nil stands for an entry that does not exist.
     /// - Parameter defaults: the `proxy-defaults`, if they are known.
@@ -27,8 +26,7 @@ extension ConfigEntry {
         case .apiGateway: fields = new.gatewayPorts.interruptions(after: old.gatewayPorts)
         case .serviceIntentions:
             return change.revokes ? [Self.revocationWarning] : []
-        case .exportedServices: fields = change.exportsMore ? ["Services"] : []
-        case .fileSystemCertificate, .httpRoute, .inlineCertificate, .jwtProvider, .serviceResolver,
+        case .exportedServices, .fileSystemCertificate, .httpRoute, .inlineCertificate, .jwtProvider, .serviceResolver,
             .serviceRouter, .serviceSplitter, .tcpRoute, .terminatingGateway:
             break
         }
@@ -105,22 +103,21 @@ private struct Change {
         return (config.changedProtocol("protocol") + keys).map { "Config.\($0)" }
     }
 
-    /// With its first export, a service's sidecars begin to read server names, unless they are younger than a peering.
-    var exportsMore: Bool {
-        func names(_ fields: EntryFields) -> Set<String> {
-            Set(fields.list("Services").map { $0.text("Name").asciiLowercased })
-        }
-        return !names(self.old).contains("*") && !names(self.new).isSubset(of: names(self.old))
-    }
-
-    /// True if a source loses its `allow`, or gets a `deny`. An entry with permissions or tokens is for HTTP.
+    /// True if a source may lose some of its access: it gets a `deny`, or what has allowed it is gone or is another.
     var revokes: Bool {
-        func sources(_ fields: EntryFields, _ action: String) -> Set<String> {
-            Set(fields.list("Sources").filter { $0.text("Action") == action }.map { $0.nameAndPeer })
+        func rules(_ fields: EntryFields) -> [String: EntryFields] {
+            Dictionary(fields.list("Sources").map { ($0.nameAndPeer, $0) }) { first, _ in first }
         }
-        if [self.old, self.new].contains(where: { $0.has("JWT") || !sources($0, "").isEmpty }) { return false }
-        return !sources(self.old, "allow").isSubset(of: sources(self.new, "allow"))
-            || !sources(self.new, "deny").isSubset(of: sources(self.old, "deny"))
+        let (old, new): ([String: EntryFields], [String: EntryFields]) = (rules(self.old), rules(self.new))
+        if !old.isEmpty, self.new.has("JWT"), !self.changed("JWT").isEmpty { return true }
+        return Set(old.keys).union(new.keys).contains { name in
+            let (before, after): (String?, String?) = (old[name]?.text("Action"), new[name]?.text("Action"))
+            if before == "deny" || after == "allow" { return false }
+            guard let old = old[name] else { return after == "deny" }
+            guard let new = new[name], before == after else { return true }
+            let permissions = [old, new].map { $0.list("Permissions").map(\.value.json) }
+            return !permissions[1].starts(with: permissions[0])
+        }
     }
 }
 

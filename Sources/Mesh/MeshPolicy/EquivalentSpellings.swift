@@ -27,7 +27,9 @@ enum EquivalentSpellings {
     /// An expression for what may precede the text.
     func start(_ anyByte: String) -> String {
         switch self {
-        case .path, .pathAndQuery, .word: ""
+        // A parser of URLs takes the first segment of `//x/admin` for a host.
+        case .path, .pathAndQuery: "(?://+[^/]*)?"
+        case .word: ""
         case .list: "(?:\(anyByte)*[,;])?[ \\t\"]*"
         case .host: "(?:\(anyByte)*@)?"
         }
@@ -113,6 +115,9 @@ enum EquivalentSpellings {
     /// may go up one level there.
     static let hiddenDots =
         ".*\(oneSlash)(?:\\.|\(escaped("2[eE]"))){1,2}(?:(?:\(oneSlash)|;|\(escaped("3[bB]"))|\(cut)).*)?"
+
+    /// Matches a path or a request target whose segments differ between servers: some merge or decode these slashes.
+    static let unclearSlashes: Expression? = Expression { "[^?]*(?://|\(escaped("(?:2[fF]|5[cC])")))\($0)*" }
 }
 
 /// For example `[cC]3`.

@@ -1,3 +1,4 @@
+import Pattern
 import Units
 
 // An `allow` admits exactly the requests that it describes. A `deny` rejects a request if any interpretation of it
@@ -8,6 +9,10 @@ extension HTTPMatch {
     func asWritten(_ normalization: RequestNormalization) -> RequestTest? {
         guard let path = self.path.asWritten else { return nil }
         var tests = [path]
+        if self.path.dependsOnSegments {
+            guard let unclear = EquivalentSpellings.unclearSlashes else { return nil }
+            tests.append(.not(.path(.expression(unclear))))
+        }
         for header in self.headers {
             guard let test = header.asWritten(normalization) else { return nil }
             tests.append(test)
@@ -52,6 +57,16 @@ extension PathMatch {
         }
     }
 
+    /// True if a path may match as it was sent, but not with its slashes merged or decoded. `/users/[^/]+` matches
+    /// `/users/a%2Fdelete`. An expression that spells such slashes means them, and one like `/v[0-9]+/users/.*` is a prefix.
+    var dependsOnSegments: Bool {
+        guard case .regex(let text) = self else { return false }
+        return Self.indifferentExpression?.pattern.matches(in: text) != true
+    }
+
+    private static let indifferentExpression: Expression? = Expression(
+        #".*(?://|%2[fF]|%5[cC]).*|\^?(?:[\w/~+-]|\\[.dw-]|\[[\w-]+\])*(?:\.\*|\(/\.\*\)\?)\$?"#)
+
     fileprivate var inAnyReading: RequestTest? {
         guard let asWritten else { return nil }
         return self == .any ? .all([]) : self.spelled.map { .path(.expression($0)) } ?? asWritten
@@ -61,19 +76,19 @@ extension PathMatch {
     var spelled: Expression? {
         switch self {
         case .any: Expression(".*")
-        case .exact(let text): Expression { Self.spelled(text) + EquivalentSpellings.path.end($0) }
+        case .exact(let text): Expression { Self.spelled(text, $0) + EquivalentSpellings.path.end($0) }
         // Many servers treat `/admin/` and `/admin` as the same path.
         case .prefix(let text) where text.utf8.last == UInt8(ascii: "/"):
             Expression {
-                "\(Self.spelled(text))(?:\(EquivalentSpellings.slash)\($0)*|\(EquivalentSpellings.path.end($0)))"
+                "\(Self.spelled(text, $0))(?:\(EquivalentSpellings.slash)\($0)*|\(EquivalentSpellings.path.end($0)))"
             }
-        case .prefix(let text): Expression { "\(Self.spelled(text))\($0)*" }
+        case .prefix(let text): Expression { "\(Self.spelled(text, $0))\($0)*" }
         case .regex(let text): Expression { ExpressionWriter.write(text, .path, $0) }
         }
     }
 
     /// The relevant segments of the path, in a normal form for every spelling in the rule. There is no final slash.
-    private static func spelled(_ path: String) -> String {
+    private static func spelled(_ path: String, _ anyByte: String) -> String {
         var segments: [[UInt8]] = []
         for segment in RequestNormalization.unescapingLetters(Array(path.utf8)).split(separator: UInt8(ascii: "/")) {
             switch Array(segment) {
@@ -82,10 +97,11 @@ extension PathMatch {
             case let segment: segments.append(segment)
             }
         }
-        return segments.map { segment in
+        let spelled: [String] = segments.map { segment in
             EquivalentSpellings.slash
                 + String(decoding: segment, as: UTF8.self).unicodeScalars.map(EquivalentSpellings.path.literal).joined()
-        }.joined()
+        }
+        return EquivalentSpellings.path.start(anyByte) + spelled.joined()
     }
 }
 

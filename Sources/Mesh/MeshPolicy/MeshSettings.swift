@@ -18,13 +18,10 @@ public struct MeshSettings: Sendable, Equatable {
         let http = fields.object("HTTP")
         self.sanitizesForwardedClientCertificate = http.flag("SanitizeXForwardedClientCert")
         let normalization = http.object("Incoming").object("RequestNormalization")
-        if normalization.has("MergeSlashes") { self.normalization.mergesSlashes = normalization.flag("MergeSlashes") }
+        self.normalization.mergesSlashes = normalization.flag("MergeSlashes")
         let escaped = normalization.text("PathWithEscapedSlashesAction")
         if let action = RequestNormalization.EscapedSlashes(rawValue: escaped) {
             self.normalization.escapedSlashes = action
-        } else if escaped == "IMPLEMENTATION_SPECIFIC_DEFAULT" {
-            // This names Envoy's default, not ours.
-            self.normalization.escapedSlashes = .keep
         }
         if let action = RequestNormalization.Underscores(rawValue: normalization.text("HeadersWithUnderscoresAction")) {
             self.normalization.underscores = action

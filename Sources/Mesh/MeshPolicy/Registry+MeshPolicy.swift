@@ -113,6 +113,13 @@ extension Registry {
             watch: proxies.watch + own.watch + mesh.watch)
     }
 
+    /// The protocol that a service would have with these `service-defaults`, or without any.
+    public func `protocol`(withDefaults entry: ConfigEntry?) -> ServiceProtocol {
+        ServiceSettings(
+            proxyDefaults: self.configEntry(.proxyDefaults, "global").value?.fields, serviceDefaults: entry?.fields
+        ).protocol
+    }
+
     public func meshSettings() -> Answer<MeshSettings> {
         self.configEntry(.mesh, "mesh").map { entry in entry.map { MeshSettings($0.fields) } ?? MeshSettings() }
     }

@@ -1,6 +1,7 @@
-/// How a request is changed before rules check it and before it is forwarded, so that no other spelling of a path can bypass a
-/// rule. It is always active. In Envoy, the settings are `normalize_path`, `merge_slashes`, `path_with_escaped_slashes_action`
-/// and `headers_with_underscores_action`. They are applied in this order, except that the third comes first.
+/// How a request is changed before rules check it and before it is forwarded. Dot segments are always resolved. Slashes stay by
+/// default, as in Consul, so rules must expect each `EquivalentSpellings`. In Envoy, the settings are `normalize_path`, `merge_slashes`,
+/// `path_with_escaped_slashes_action` and `headers_with_underscores_action`. They are applied in this order, except that the
+/// third comes first.
 public struct RequestNormalization: Sendable, Equatable {
     /// What happens to `%2F` and `%5C` in paths.
     public enum EscapedSlashes: String, Sendable, CaseIterable {
@@ -17,8 +18,8 @@ public struct RequestNormalization: Sendable, Equatable {
         case dropHeader = "DROP_HEADER"
     }
 
-    public var mergesSlashes = true
-    public var escapedSlashes = EscapedSlashes.unescape
+    public var mergesSlashes = false
+    public var escapedSlashes = EscapedSlashes.keep
     public var underscores = Underscores.allow
 
     public init() {}

@@ -59,13 +59,17 @@ public struct PassiveHealthCheck: Sendable, Equatable {
 
     public init() {}
 
-    init(_ fields: EntryFields) {
-        self.interval = fields.duration("Interval")
-        self.maxFailures = fields.integerOrZero("Consecutive5xx") ?? fields.integer("MaxFailures")
-        self.maxGatewayFailures = fields.integerOrZero("ConsecutiveGatewayFailure")
-        self.enforcingGatewayFailures = fields.integerOrZero("EnforcingConsecutiveGatewayFailure")
-        self.enforcingConsecutive5xx = fields.integerOrZero("EnforcingConsecutive5xx")
-        self.maxEjectionPercent = fields.integerOrZero("MaxEjectionPercent")
-        self.baseEjectionTime = fields.duration("BaseEjectionTime")
+    /// - Parameter defaults: apply to the fields that are not set.
+    init(_ fields: EntryFields, over defaults: PassiveHealthCheck = PassiveHealthCheck()) {
+        self.interval = fields.duration("Interval") ?? defaults.interval
+        self.maxFailures =
+            fields.integerOrZero("Consecutive5xx") ?? fields.integer("MaxFailures") ?? defaults.maxFailures
+        self.maxGatewayFailures = fields.integerOrZero("ConsecutiveGatewayFailure") ?? defaults.maxGatewayFailures
+        self.enforcingGatewayFailures =
+            fields.integerOrZero("EnforcingConsecutiveGatewayFailure") ?? defaults.enforcingGatewayFailures
+        self.enforcingConsecutive5xx =
+            fields.integerOrZero("EnforcingConsecutive5xx") ?? defaults.enforcingConsecutive5xx
+        self.maxEjectionPercent = fields.integerOrZero("MaxEjectionPercent") ?? defaults.maxEjectionPercent
+        self.baseEjectionTime = fields.duration("BaseEjectionTime") ?? defaults.baseEjectionTime
     }
 }

@@ -1,47 +1,88 @@
 import Cryptography
 import MeshPolicy
 
-/// The history of the callers that may hold TCP connections to one service.
+/// The history of the callers that may hold TCP connections to one service, or streams such as WebSockets.
 ///
-/// Envoy can't close one caller's connections. It closes all of a filter chain when that chain changes. So the rules are a resource
-/// of their own, and the chain has only its name. The name stays while the rules only allow more.
+/// Envoy checks a connection or a request only at its start, and can't close those of one caller. It closes all of a filter chain when
+/// that chain changes. So the rules are a resource of their own, and the chain has only a mark. The mark stays while the rules only
+/// allow more.
 public struct ConnectionGate: Sendable, Equatable, Codable {
-    /// A part of the resource's name.
     public private(set) var mark: String = ""
-    /// True if callers are allowed that no intention names.
-    private var allowsOthers: Bool = false
+    /// True if callers that no intention names may do anything.
+    private(set) var allowsOthers: Bool = false
     /// The callers for which the opposite holds.
-    private var exceptions: Set<String> = []
+    private(set) var exceptions: Set<String> = []
+    /// The steps that decide on a request, by source or `*`. Nil if requests are not read.
+    private var requests: [String: [String]]?
 
     /// - Parameters:
     ///   - last: nil if it is not known.
     ///   - origin: stands in for a history that is not known. It must be new whenever one was forgotten, because an Envoy may still
     ///     have connections that were allowed under an earlier mark.
-    public init(_ rules: DestinationRules, after last: ConnectionGate?, origin: String = "") {
-        let isAllowed = { (rule: Intention.Rule) -> Bool in
-            if case .everything = rules.admission(by: rule) { true } else { false }
-        }
+    public init(
+        _ rules: DestinationRules, readsRequests: Bool = false, after last: ConnectionGate?, origin: String = ""
+    ) {
         // Intentions after the one for `*` have no effect.
         let named: ArraySlice<Intention> = rules.intentions.prefix { $0.source != Intention.anyone }
-        let others: Bool = isAllowed(rules.intentions.dropFirst(named.count).first?.rule ?? .action(rules.fallback))
-        (self.allowsOthers, self.exceptions) = (
-            others, Set(named.filter { isAllowed($0.rule) != others }.map(\.source))
-        )
+        let others: Intention.Rule = rules.intentions.dropFirst(named.count).first?.rule ?? .action(rules.fallback)
+        if readsRequests {
+            var requests: [String: [String]] = [Intention.anyone: rules.steps(of: others)]
+            for intention in named { requests[intention.source] = rules.steps(of: intention.rule) }
+            self.requests = requests
+        } else {
+            let isAllowed = { (rule: Intention.Rule) -> Bool in rule == .action(.allow) && rules.token == nil }
+            self.allowsOthers = isAllowed(others)
+            self.exceptions = Set(named.filter { isAllowed($0.rule) != isAllowed(others) }.map(\.source))
+        }
         if let last, self.allowsAll(of: last) {
             self.mark = last.mark
         } else {
-            let text: String = "\(last?.mark ?? origin) \(others) \(self.exceptions.sorted())"
-            self.mark = SHA256.hash(Array(text.utf8)).bytes.prefix(8).map { String($0, radix: 16) }.joined()
+            let steps: String = self.requests.map { "\($0.sorted { $0.key < $1.key })" } ?? ""
+            self.mark = digest("\(last?.mark ?? origin) \(self.allowsOthers) \(self.exceptions.sorted())\(steps)")
         }
     }
 
     private func allowsAll(of other: ConnectionGate) -> Bool {
-        switch (other.allowsOthers, self.allowsOthers) {
+        if let new = self.requests, let old = other.requests {
+            return Set(old.keys).union(new.keys).allSatisfy { source in
+                (new[source] ?? new[Intention.anyone] ?? []).admitsAll(of: old[source] ?? old[Intention.anyone] ?? [])
+            }
+        }
+        return switch (other.allowsOthers, self.allowsOthers) {
         case (false, false): other.exceptions.isSubset(of: self.exceptions)
         case (false, true): other.exceptions.isDisjoint(with: self.exceptions)
         case (true, true): self.exceptions.isSubset(of: other.exceptions)
         case (true, false): false
         }
+    }
+}
+
+private func digest(_ text: String) -> String {
+    SHA256.hash(Array(text.utf8)).bytes.prefix(8).map { String($0, radix: 16) }.joined()
+}
+
+extension DestinationRules {
+    /// The first step that matches a request decides. `+` allows and `-` denies, and the digest of the condition follows.
+    fileprivate func steps(of rule: Intention.Rule) -> [String] {
+        let first: [String] = self.token.map { ["-" + digest("\($0)")] } ?? []
+        guard case .permissions(let permissions) = rule else { return rule == .action(.allow) ? first + ["+"] : [] }
+        let steps: [String] = permissions.flatMap { permission -> [String] in
+            let condition: String = digest("\(permission)")
+            if permission.action == .deny { return ["-" + condition] }
+            return permission.token == nil ? ["+" + condition] : ["+" + condition, "-" + condition]
+        }
+        return first + steps + (self.fallback == .allow ? ["+"] : [])
+    }
+}
+
+extension [String] {
+    /// True if each step that allowed is still there, or one that allows everything, and no further deny stands before it.
+    fileprivate func admitsAll(of old: [String]) -> Bool {
+        self == old
+            || old.indices.filter { old[$0].hasPrefix("+") }.allSatisfy { place in
+                guard let now = self.firstIndex(where: { $0 == old[place] || $0 == "+" }) else { return false }
+                return Set(self[..<now].filter { $0.hasPrefix("-") }).isSubset(of: old[..<place])
+            }
     }
 }
 
@@ -53,7 +94,12 @@ struct GateHistory: Sendable {
     var origin: UInt64
 
     /// Gives the snapshot its marks. Returns whether the proxy's gates have changed.
-    mutating func mark(_ snapshot: inout ProxySnapshot, of id: String) -> Bool {
+    /// - Parameter last: the proxy's snapshot before this one.
+    mutating func mark(_ snapshot: inout ProxySnapshot, of id: String, after last: ProxySnapshot?) -> Bool {
+        if let last, last.entrances == snapshot.entrances {
+            snapshot.gateMarks = last.gateMarks
+            return false
+        }
         let old: [String: ConnectionGate] = self.all[id] ?? [:]
         let gates: [String: ConnectionGate] = snapshot.gates(after: old, origin: String(self.origin))
         snapshot.gateMarks = gates.mapValues(\.mark)
@@ -68,23 +114,57 @@ struct GateHistory: Sendable {
     }
 }
 
+/// The way of a mesh's or a peer's callers to one service.
+struct Entrance: Equatable {
+    /// The service, or the server name for a peer.
+    var name: String
+    var rules: DestinationRules
+    var peer: PeerBundle?
+    var readsRequests: Bool
+
+    /// - Parameter export: nil for the callers of our own mesh.
+    init(to service: String, _ rules: DestinationRules, for export: ProxySnapshot.Export?, readsRequests: Bool) {
+        (self.name, self.rules, self.peer) = (export?.serverName ?? service, export?.rules ?? rules, export?.peer)
+        self.readsRequests = readsRequests
+    }
+
+    /// An HTTP service with named ports has two gates.
+    var gate: String { self.readsRequests ? Self.requestsPrefix + self.name : self.name }
+
+    static let requestsPrefix: String = "requests:"
+}
+
 extension ProxySnapshot {
-    /// The gates of the services whose connections this proxy checks, by service. Those for peers are by server name.
-    public func gates(after last: [String: ConnectionGate], origin: String) -> [String: ConnectionGate] {
-        var guarded: [(String, DestinationRules)] =
-            switch self.role {
-            case .sidecar(let rules):
-                self.spokenProtocol.isHTTP && self.registration.localPorts.isEmpty
-                    ? [] : [(self.identity.service, rules)]
-            case .terminating(let services):
-                services.filter { !$0.cluster.protocol.isHTTP }.map { ($0.identity.service, $0.rules) }
-            case .ingress, .api, .mesh: []
+    /// All at which this proxy checks intentions. The subsets of a service repeat its entrances.
+    var entrances: [Entrance] {
+        func all(to service: String, _ rules: DestinationRules, _ spoken: ServiceProtocol) -> [Entrance] {
+            ([nil] + self.exports.filter { $0.service == service }).map {
+                Entrance(to: service, rules, for: $0, readsRequests: spoken.isHTTP)
             }
-        let services: Set<String> = Set(guarded.map { $0.0 })
-        for export in self.exports where services.contains(export.service) {
-            guarded.append((export.serverName, export.rules))
         }
-        return Dictionary(guarded.map { ($0, ConnectionGate($1, after: last[$0], origin: origin)) }) { first, _ in first
+        switch self.role {
+        case .sidecar(let rules):
+            let ports = Entrance(to: self.identity.service, rules, for: nil, readsRequests: false)
+            return all(to: self.identity.service, rules, self.spokenProtocol)
+                + (self.registration.localPorts.isEmpty ? [] : [ports])
+        case .terminating(let services):
+            return services.flatMap { all(to: $0.identity.service, $0.rules, $0.cluster.protocol) }
+        case .ingress, .api, .mesh: return []
         }
+    }
+
+    /// The gates by `Entrance.gate`.
+    public func gates(after last: [String: ConnectionGate], origin: String) -> [String: ConnectionGate] {
+        var gates: [String: ConnectionGate] = [:]
+        for one in self.entrances where gates[one.gate] == nil {
+            gates[one.gate] = ConnectionGate(
+                one.rules, readsRequests: one.readsRequests, after: last[one.gate], origin: origin)
+        }
+        return gates
+    }
+
+    func mark(of entrance: Entrance) -> String {
+        self.gateMarks[entrance.gate]
+            ?? ConnectionGate(entrance.rules, readsRequests: entrance.readsRequests, after: nil).mark
     }
 }

@@ -19,14 +19,23 @@ public struct ExternalService: Sendable, Equatable {
     public var hosts: [MeshInstance] = []
     /// True if requests get the host name of the instance that they go to.
     public var rewritesHost: Bool
+    /// The addresses of the instances that are sent as endpoints, failing ones too. Empty unless TLS has no other name to check.
+    var addresses: [String] = []
 
     public var identity: ServiceIdentity { self.cluster.identities[0] }
 
-    /// The server name (SNI) for TLS, and the name that must be in the service's certificate. Empty if it is unknown.
+    /// The server name (SNI) for TLS. Empty if it is unknown.
     var serverName: String {
         if !self.tls.serverName.isEmpty { return self.tls.serverName }
         let names = Set(self.hosts.filter(\.hasName).map(\.address))
         return names.count == 1 ? names.first ?? "" : ""
+    }
+
+    /// One of these must be in the service's certificate. Never empty, because Envoy would then accept all that the CA has signed.
+    var certifiedNames: [String] {
+        if !self.serverName.isEmpty { return [self.serverName] }
+        let addresses: [String] = Set(self.hosts.map(\.address) + self.addresses).sorted()
+        return addresses.isEmpty ? ["no-instance.invalid"] : addresses
     }
 }
 
@@ -54,6 +63,7 @@ extension ExternalService {
         func way(_ name: String, _ group: InstanceGroup, _ addresses: [String]?) -> ExternalService {
             var target = MeshCluster.Target(identity, filter: group.filter, takesOnlyPassing: group.takesOnlyPassing)
             (target.isOutside, target.prefersNearby) = (true, prefersNearby)
+            target.certifiesAddresses = !link.tls.caFile.isEmpty && link.tls.serverName.isEmpty
             var cluster = MeshCluster(
                 name: MeshName.outside(name), serverName: name, protocol: settings.protocol,
                 settings: UpstreamSettings(), targets: [target])
@@ -62,7 +72,7 @@ extension ExternalService {
             return ExternalService(
                 cluster: cluster, rules: rules, tls: link.tls, requestTimeout: settings.localRequestTimeout,
                 idleTimeout: settings.localIdleTimeout, hosts: written ?? facts.hosts[cluster.name] ?? [],
-                rewritesHost: link.rewritesHost)
+                rewritesHost: link.rewritesHost, addresses: written == nil ? facts.addresses[cluster.name] ?? [] : [])
         }
         let groups = registry.instanceGroups(of: service).map { group in
             way(MeshName.serverName(identity, subset: group.name), group, settings.destination?.addresses)

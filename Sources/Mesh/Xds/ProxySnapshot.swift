@@ -21,12 +21,12 @@ public struct ProxySnapshot: Sendable, Equatable {
     var hiddenClusters: Set<String> = []
     /// The services that peers may reach through this sidecar or terminating gateway.
     var exports: [Export] = []
-    /// True for a sidecar that has had exports. Envoy closes all connections of a listener that begins or ceases to read server names.
-    var readsServerNames: Bool = false
+    /// False for a sidecar whose listener is already open without. Envoy closes all connections of a listener that begins to read them.
+    var readsServerNames: Bool = true
     /// True if callers may name a port before the sidecar has it. The sidecar must read server names.
     var expectsPorts: Bool = false
     var exposedChecks: [ExposedCheck] = []
-    /// The marks of its `ConnectionGate`s, by service.
+    /// The marks of its `ConnectionGate`s, by `Entrance.gate`.
     public var gateMarks: [String: String] = [:]
     /// True if the proxy's node advertises an IPv6 address.
     public var isOnIPv6: Bool = false

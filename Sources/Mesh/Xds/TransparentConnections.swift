@@ -15,6 +15,10 @@ public struct TransparentConnections: Sendable, Equatable {
         public var ports: [MeshInstance.Place: String] = [:]
         /// True if callers that name one instance reach exactly this one.
         public var isDialedDirectly = false
+        /// The instances without a sidecar, if a terminating gateway leads to the service. Only that gateway can call them.
+        var outside: Set<MeshInstance.Place> = []
+        /// The number of sidecars among the rows. `outside` may change with it.
+        var sidecars: Int = 0
 
         public init() {}
     }
@@ -63,7 +67,8 @@ extension ProxySnapshot {
             let known = facts.places[service] ?? TransparentConnections.Places()
             let isDirect = known.isDialedDirectly || settings.redirection.isDialedDirectly
             for place in known.instances {
-                claims.add(place, isDirect ? .instance(of: service) : .service(service), by: service)
+                let isDialed: Bool = isDirect && !known.outside.contains(place)
+                claims.add(place, isDialed ? .instance(of: service) : .service(service), by: service)
             }
             // Reading names would hold up a TCP service that speaks first, also at its virtual address.
             for place in known.hosts where upstream.protocol.isHTTP {

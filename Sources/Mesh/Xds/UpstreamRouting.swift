@@ -70,6 +70,8 @@ public struct MeshCluster: Sendable, Equatable {
         public var port = ""
         /// True for the service's plain instances, to which a terminating gateway connects. False for its endpoints in the mesh.
         public var isOutside = false
+        /// True if the certificates of these instances must have their addresses.
+        var certifiesAddresses: Bool = false
         /// The name under which a terminating gateway knows the target. Nil if that is the cluster's own server name.
         public var serverName: String?
         /// The `ExternalSNI`: the server name for endpoints other than terminating gateways.

@@ -4,7 +4,7 @@ public enum XdsError: Error, Sendable, Equatable {
     case unknownProxy(String)
     /// The proxy with this id was deregistered. Its Envoy usually stops soon.
     case deregistered(String)
-    /// The registration with this id is now that of another service.
+    /// The proxy with this id may get another configuration than its stream was opened for.
     case changed(String)
     /// The service is registered, but can't be configured through xDS.
     case notAProxy(String)
@@ -26,7 +26,7 @@ extension XdsError: CustomStringConvertible {
             .badCertificate(let text), .denied(let text):
             text
         case .deregistered(let id): "\"\(id)\" is no longer registered at this agent"
-        case .changed(let id): "\"\(id)\" is now registered for another service: connect again"
+        case .changed(let id): "\"\(id)\" has another registration or other permissions now: connect again"
         case .shuttingDown: "this agent is stopping"
         }
     }

@@ -42,19 +42,6 @@ public struct EntryName {
     }
 }
 
-/// The fields of a sidecar that make it take TCP connections for an HTTP service.
-private struct ProxyPorts: Decodable, Sendable {
-    struct Port: Decodable, Sendable {}
-    struct Settings: Decodable, Sendable { var `protocol`: String? }
-
-    var LocalServicePorts: [Port]?
-    var Config: Settings?
-
-    var passesBytes: Bool {
-        self.LocalServicePorts?.isEmpty == false || self.Config?.protocol?.asciiLowercased == "tcp"
-    }
-}
-
 extension APIClient {
     /// The warnings about connections that a write or deletion will close. That request reports its own errors.
     fileprivate func interruptions(of name: EntryName, becoming new: ConfigEntry?) async -> [String] {
@@ -74,9 +61,7 @@ extension APIClient {
         let found: [String] =
             ConfigEntry.interruptions(from: old, to: new, defaults: defaults) + limits
             + (new?.extensionWarnings(after: old) ?? [])
-        let closed: [String] =
-            kind == .serviceIntentions && !found.isEmpty ? await self.revocationWarnings(name.name) : found
-        return closed + (old.flatMap(Self.undoWarning).map { [$0] } ?? [])
+        return found + (old.flatMap(Self.undoWarning).map { [$0] } ?? [])
     }
 
     private static func undoWarning(_ entry: ConfigEntry) -> String? {
@@ -92,32 +77,6 @@ extension APIClient {
             let warning: String = Self.undoWarning(entry)
         else { return }
         Output.error("Warning: \(warning)")
-    }
-
-    /// What Envoy can't do when a caller loses its access.
-    func revocationWarnings(_ service: String) async -> [String] {
-        guard await self.speaksHTTP(service) else { return [ConfigEntry.revocationWarning] }
-        if let reply = try? await self.send(
-            .GET, "/v1/health/connect/" + PercentEncoding.of(service), timeout: .seconds(5)),
-            reply.headers["x-consul-results-filtered-by-acls"] != "true",
-            let rows = try? reply.decoded([InstanceRow<ProxyPorts>].self),
-            !rows.contains(where: { $0.Service.Proxy?.passesBytes == true })
-        {
-            return [
-                "open gRPC streams and WebSockets of a denied caller go on until they end, or the service's Envoy restarts"
-            ]
-        }
-        return ["at named ports and other TCP ports, this change also closes the open connections of allowed callers"]
-    }
-
-    /// False if the protocol can't be read.
-    private func speaksHTTP(_ service: String) async -> Bool {
-        guard service != Intention.anyone,
-            let reply = try? await self.send(
-                .GET, "/v1/discovery-chain/" + PercentEncoding.of(service), timeout: .seconds(5)),
-            let chain = try? reply.decoded(AgentChain.Reply.self).Chain
-        else { return false }
-        return ServiceProtocol(rawValue: chain.`Protocol`)?.isHTTP == true
     }
 }
 

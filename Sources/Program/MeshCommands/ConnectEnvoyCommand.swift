@@ -106,10 +106,12 @@ struct ConnectEnvoy: AsyncParsableCommand {
                     + "there: give each its own ports for /ready and metrics")
         }
         // Envoy replaces such a socket. Only this process can tell whether the path means the same file as for another proxy.
-        for path in proxy.Proxy?.upstreams.map(\.localBindSocketPath) ?? [] where await isListening(atSocket: path) {
-            Output.error(
-                "\(proxy.id): \(path) is in use. Unless this is a hot restart, this proxy takes the calls of another "
-                    + "one: give each upstream its own LocalBindSocketPath")
+        let isHotRestart: Bool = self.envoyArguments.contains { $0.hasPrefix("--restart-epoch") }
+        for path in proxy.Proxy?.upstreams.map(\.localBindSocketPath) ?? [] where !isHotRestart {
+            guard await isListening(atSocket: path) else { continue }
+            throw CommandFailure(
+                "Error! \(path) is in use, and \(proxy.id) would take the calls of another proxy. Stop that one, or give each "
+                    + "upstream its own LocalBindSocketPath")
         }
         let binary = self.binary.isEmpty ? "envoy" : self.binary
         self.step("starting \(binary)")

@@ -83,10 +83,8 @@ enum IntentionPath {
     }
 }
 
-extension APIClient {
-    fileprivate func warnOfRevocation(at service: String) async {
-        for warning in await self.revocationWarnings(service) { Output.error("Warning: \(service): \(warning)") }
-    }
+private func warnOfRevocation(at service: String) {
+    Output.error("Warning: \(service): \(ConfigEntry.revocationWarning)")
 }
 
 struct IntentionCreate: AsyncParsableCommand {
@@ -130,7 +128,7 @@ struct IntentionCreate: AsyncParsableCommand {
                         .PUT, IntentionPath.exact, query: pair, body: Array(body), failing: failing
                     ).showWarning()
                     if intention.Action == "deny", (try? existing.decoded(IntentionRow.self))?.Action != "deny" {
-                        await client.warnOfRevocation(at: intention.DestinationName)
+                        warnOfRevocation(at: intention.DestinationName)
                     }
                     // Like Consul, this prints no result, because the intention was replaced and not created.
                     continue
@@ -145,7 +143,7 @@ struct IntentionCreate: AsyncParsableCommand {
                 throw CommandFailure("\(failure)\nAdd -replace to replace this intention.")
             }
             self.api.showStep("Created: \(intention.text)")
-            if intention.Action == "deny" { await client.warnOfRevocation(at: intention.DestinationName) }
+            if intention.Action == "deny" { warnOfRevocation(at: intention.DestinationName) }
         }
         self.api.showAllDone()
         for destination in destinations.sorted() {
@@ -243,7 +241,7 @@ struct IntentionDelete: AsyncParsableCommand {
                 "Warning: the old intention could not be read, so it is unknown whether this change closes open connections"
             )
         }
-        if old.Action == "allow" { await client.warnOfRevocation(at: old.DestinationName) }
+        if old.Action != "deny" { warnOfRevocation(at: old.DestinationName) }
         await client.warnOfOutdatedProxies(of: old.DestinationName)
     }
 }

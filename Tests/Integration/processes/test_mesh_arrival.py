@@ -74,9 +74,10 @@ def test_only_a_proxy_that_lacks_the_deny_is_named(mesh, owner, protocol, is_env
     eventually(lambda: not check(owner).stderr)
 
 
-def test_each_command_names_a_proxy_whose_token_is_deleted(cluster, mesh, owner, reader):
+def test_each_command_names_a_hanging_proxy_whose_token_is_deleted(cluster, mesh, owner, reader):
     token, server = cluster.token(services=["api"]), cluster.any_server()
     api = start(mesh, token=token)
+    api.proxy.process.send(signal.SIGSTOP)
     server.delete(f"/v1/acl/token/{token.accessor}")
     eventually(lambda: not api.envoy.stream())
     mesh.deny("api", "other")
@@ -98,7 +99,6 @@ def test_each_command_names_a_proxy_whose_token_is_deleted(cluster, mesh, owner,
     finding = doctor.finds(server, "proxy-unconfigured", api.node, token=reader, Summary=OLD)
     assert OLD in advice.follow(cluster, server, finding, {"operator.token": reader.secret})
     mesh.healthy("api")
-    assert api.call("api").ok
 
     def seen_with(rules):
         return server.get("/v1/connect/outdated-proxies", token=cluster.token(rules))["Proxies"]
@@ -109,22 +109,22 @@ def test_each_command_names_a_proxy_whose_token_is_deleted(cluster, mesh, owner,
 
     api.node.stop()
     api.node.start()
-    eventually(lambda: f"{NAMED}: its agent refuses it" in check(owner).stderr)
-    api.proxy.process.kill()
-    mesh.sidecar(api).wait()
+    eventually(lambda: NAMED in check(owner).stderr)
+    api.proxy.process.send(signal.SIGCONT)
     eventually(lambda: not check(owner).stderr and gauge(api.node, METRIC) is None)
 
 
-def test_a_proxy_whose_auth_method_is_deleted_is_named_and_serves(cluster, mesh, owner, folder):
+def test_a_proxy_whose_auth_method_is_deleted_serves_until_a_deny(cluster, mesh, owner, folder):
     signer, node = Signer(folder), cluster.agent(1)
     config = {"JWTValidationPubKeys": [signer.pem], "BoundAudiences": ["consul.io"]}
     logins.add_method(node, "jobs", "jwt", config, "api")
     api = start(mesh, token=Token(logins.login(node, "jobs", signer.workload()).json()["SecretID"]))
     node.delete("/v1/acl/auth-method/jobs")
     eventually(lambda: not api.envoy.stream())
-    assert f"{NAMED}: its agent refuses it" in owner(*DENY).stderr
-    assert gauge(api.node, METRIC, proxy="api-sidecar-proxy") == 1
     assert api.call("api").ok
+    owner(*DENY)
+    eventually(lambda: not check(owner).stderr)
+    assert api.call("api").status == 403
 
 
 def test_a_module_that_hangs(mesh, owner, folder):

@@ -205,7 +205,7 @@ def test_calls_outlast_changes_that_do_not_forbid_them(scene, mesh, folder):
         [scene.certificate()],
         [{"Kind": "file-system-certificate", "Name": "shop", **files}, scene.gateway("file-system-certificate")],
         [scene.gateway(MaxVersion="TLSv1_2")],
-        [provider("first"), route(JWT=token), {**intentions("monitor")[0], "JWT": token}],
+        [provider("first"), route(JWT=token)],
         [provider("second")],
     ]:
         assert scene.write(*entries) == "", entries
@@ -225,6 +225,9 @@ def test_calls_outlast_changes_that_do_not_forbid_them(scene, mesh, folder):
     eventually(lambda: all("while they were down" in envoy.config() for envoy in scene.envoys))
     stays(lambda: not scene.closed(), seconds=DRAIN)
     assert not any(envoy.stat("update_rejected") for envoy in scene.envoys)
+    # Envoy can't tell which open streams have had a token.
+    assert "also closes the open connections" in scene.write({**intentions("monitor")[0], "JWT": token})
+    eventually(lambda: scene.calls["WebSocket to edge"].recv(1) == b"")
 
 
 @pytest.mark.parametrize("scene", ["", "1.36.4"], indirect=True)

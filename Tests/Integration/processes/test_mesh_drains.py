@@ -165,26 +165,16 @@ def test_the_refusal_of_a_service_is_not_retried(cluster, mesh, callee):
             assert (answer.status, len(service.requests), answer.headers[HEADER]) == (421, 1, None), (caller, name)
 
 
-@pytest.mark.parametrize("kind", ["http", "tcp", "named port", "tcp sidecar"])
-def test_a_revocation_warns_of_closed_connections_only_for_tcp(cluster, mesh, kind):
+def test_a_revocation_warns_of_closed_connections(cluster, mesh):
     def warns(command):
-        said = cluster.any_server().serai(*command.split()).stderr
-        if "delete" in command:
-            assert ("WebSockets" in said, "first bytes" in said) == (kind == "http", kind == "tcp")
-        return "closes the open connections" in said
+        return "closes the open connections" in cluster.any_server().serai(*command.split()).stderr
 
-    mesh.write({**DEFAULTS, "Protocol": "tcp" if kind == "tcp" else "http"})
-    fields = {
-        "named port": {"Port": None, "Ports": [{"Name": name, "Port": free_port()} for name in ("http", "admin")]},
-        "tcp sidecar": {"proxy": {"Config": {"protocol": "tcp"}}},
-    }
-    mesh.register("api", **fields.get(kind, {}))
     assert not warns("intention create web api")
     replace = "intention create -deny -replace web api"
     deletions = ["intention delete web api", "config delete -kind service-intentions -name api"]
     for command in ["intention create -deny cron api", *deletions, replace]:
         mesh.allow("web", "api")
-        assert warns(command) == (kind != "http"), command
+        assert warns(command), command
     assert not warns(replace)
 
 

@@ -98,6 +98,21 @@ def test_doctor_names_a_prefix_that_takes_some_requests_of_a_rule_with_a_token(m
     eventually(lambda: "demands a JWT" not in report_on(mesh))
 
 
+def test_no_spelling_of_a_guarded_path_gets_through_an_open_rule(mesh, visit):
+    def guarded(match):
+        return {"Matches": [match], "Filters": {"JWT": JWT}, "Services": SHOP}
+
+    mesh.write(route("a", guarded(path("prefix", "/v1/admin")), {"Services": SHOP}))
+    mesh.write(route("b", guarded({}), {"Matches": [path("regex", "/users/[^/]+")], "Services": SHOP}))
+    mesh.write(route("c", guarded({}), {"Matches": [path("prefix", "/open")], "Services": SHOP}))
+    for host, target in [("a", "/v1/a%2Fb//c"), ("b", "/users/ann?next=%2F"), ("c", "/open/a%2Fb")]:
+        eventually(lambda host=host, target=target: visit(host, target).text == target)
+    slashes = ["/", "//", "/%2F", "/%5c", "/;x/", "/a/..%2F", "//a/"]
+    spellings = [f"{first}v1{second}Admin" for first in slashes for second in ["%2f", *slashes[:-1]]]
+    assert [target for target in spellings if visit("a", target).status != 403] == []
+    assert [visit("b", "/users/ann%2Fdelete").status, visit("c", "/open/..%2Fadmin").status] == [403, 403]
+
+
 def test_a_rule_without_a_token_passes_a_guarded_one_only_as_in_consul(mesh, visit, warnings):
     def rules(guarded, other):
         return {"Matches": [guarded], "Filters": {"JWT": JWT}, "Services": SHOP}, {"Matches": [other], "Services": SHOP}
@@ -146,7 +161,7 @@ def test_a_write_names_only_the_rules_that_get_no_request(warnings):
 def test_a_write_warns_of_empty_unknown_fields_and_of_retries_that_are_off(warnings):
     assert '"TLS" has no effect' in warnings({"Kind": "api-gateway", "Name": "front", "TLS": {"Enabled": False}})
     retries = {"RetryFilter": {"NumRetries": 0, "RetryOn": ["5xx"]}}
-    assert "0 counts as not set" in warnings(route("a", {"Filters": retries, "Services": SHOP}))
+    assert "RetryOn has no effect: NumRetries is 0" in warnings(route("a", {"Filters": retries, "Services": SHOP}))
     router = {"Kind": "service-router", "Name": "cart", "Routes": [{"Destination": retries["RetryFilter"]}]}
     assert "NumRetries is 0" in warnings(router)
     assert not warnings({"Kind": "service-defaults", "Name": "shop", "Protocol": "http"})

@@ -55,20 +55,19 @@ def test_a_taken_port_is_reported_and_never_shared(cluster, mesh, web):
     eventually(lambda: call(port).text, lambda text: text == "cart")
 
 
-def test_a_taken_socket_is_reported_but_not_one_that_was_left(mesh, api, folder):
-    def warns(name):
+def test_a_taken_socket_is_refused_but_not_one_that_was_left(mesh, api, folder):
+    def start(name):
         block = {"DestinationName": "api", "LocalBindPort": 0, "LocalBindSocketPath": str(folder / "api.sock")}
-        started.append(mesh.service(name, upstreams=[block]).envoy)
-        started[-1].wait()
-        return "api.sock is in use" in started[-1].process.output
+        return mesh.service(name, upstreams=[block]).envoy
 
-    started = []
-    assert not warns("web")
+    first = start("web")
+    first.wait()
     eventually((folder / "api.sock").exists)
-    assert warns("jobs")
-    for envoy in started:
-        envoy.process.kill()
-    assert not warns("cart")
+    second = start("jobs")
+    eventually(lambda: "api.sock is in use" in second.process.output)
+    eventually(lambda: not second.process.is_running)
+    first.process.kill()
+    start("cart").wait()
 
 
 def test_an_upstream_keeps_its_port_until_the_new_one_is_free(cluster, web):

@@ -56,6 +56,7 @@ class Zipkin:
         mesh.cluster.agent().serai("config", "write", "-", stdin=PAGE.block("zipkin").replacing(own).code)
         #: `Config` of the page's entry.
         self.config = mesh.cluster.agent().get("/v1/config/proxy-defaults/global")["Config"]
+        assert "protocol" not in self.config, "the example would stop TCP services"
 
     def spans(self):
         batches = [json.loads(one.body) for one in list(self.server.requests) if one.path == "/api/v2/spans"]

@@ -7,6 +7,7 @@ import Units
 struct NormalizationTests {
     private func path(_ path: String, _ change: (inout RequestNormalization) -> Void = { _ in }) -> String? {
         var normalization = RequestNormalization()
+        (normalization.mergesSlashes, normalization.escapedSlashes) = (true, .unescape)
         change(&normalization)
         return normalization.apply(to: RequestFacts(method: "GET", path: path))?.path
     }
@@ -38,6 +39,43 @@ struct NormalizationTests {
         #expect(self.path("/a%2Fb") { $0.escapedSlashes = .redirect } == nil)
         #expect(self.path("/a/b?c=%2F") { $0.escapedSlashes = .reject } == "/a/b?c=%2F")
         #expect(self.path("/a//b") { $0.mergesSlashes = false } == "/a//b")
+    }
+
+    @Test func slashesStayByDefault() {
+        #expect(self.path("/a//b%2Fc%5cd/./e") { $0 = RequestNormalization() } == "/a//b%2Fc%5cd/e")
+    }
+
+    /// Whatever the permissions admit, they also admit with its slashes merged and decoded.
+    @Test func noSpellingOfSlashesGainsAccess() {
+        let paths: [PathMatch] = [
+            .prefix("/"), .prefix("/a"), .prefix("/a/"), .exact("/a/b"), .regex("/a/[^/]+"), .regex("/a/.*"),
+            .regex("/[ab]+/.*"), .regex("/a/[^/]*/b"), .regex(".*/b"), .regex("/a(/.*)?"), .regex("/a/.+"),
+        ]
+        let pieces = ["/", "/a", "/b", "a", "%2F", "%2f", "%5C", "..", "/."]
+        var random = SplitMix64(seed: 11)
+        var unclear = 0
+        for _ in 0..<scaled(300) {
+            let permissions = (0..<3).map { _ in
+                Permission(
+                    action: random.below(3) == 0 ? .deny : .allow,
+                    http: HTTPMatch(path: paths[random.below(paths.count)]))
+            }
+            let rules = DestinationRules(
+                intentions: [Intention(source: "web", destination: "api", rule: .permissions(permissions))],
+                fallback: .deny)
+            func admits(_ path: String) -> Bool {
+                rules.decide(from: "web", request: RequestFacts(method: "GET", path: path)) == .allow
+            }
+            for _ in 0..<10 {
+                let sent = "/a" + (0..<3).map { _ in pieces[random.below(pieces.count)] }.joined()
+                guard let arriving = self.path(sent, { $0 = RequestNormalization() }), let read = self.path(arriving),
+                    read != arriving, admits(sent)
+                else { continue }
+                unclear += 1
+                #expect(admits(read), "\(sent) with \(permissions)")
+            }
+        }
+        #expect(unclear > scaled(300))
     }
 
     @Test func headersWithUnderscoresAreTreatedAsTold() {

@@ -41,7 +41,10 @@ struct APIGatewayTests {
         let route = try set.read(.route, "8080", as: EnvoyRouteConfiguration.self)
         #expect(route.virtualHosts.map(\.domains) == [["*.b.org"], ["a.example.com"]])
         // Each route is there twice: for WebSockets and for other requests. The exact path comes first.
-        let paths = route.virtualHosts[1].routes.map { $0.match.path.isEmpty ? $0.match.prefix : "=" + $0.match.path }
+        #expect(route.virtualHosts[1].routes[0].directResponse.status == 403)
+        let paths = route.virtualHosts[1].routes.dropFirst().map {
+            $0.match.path.isEmpty ? $0.match.prefix : "=" + $0.match.path
+        }
         #expect(paths == ["=/x", "=/x", "/shop", "/shop", "/", "/"])
         #expect(try set.requests("http:0.0.0.0:8080").forwardClientCertDetails == .sanitize)
     }
@@ -81,7 +84,7 @@ struct APIGatewayTests {
                 #"{"Matches":[{"Path":{"Match":"prefix","Value":"/none"}}]}"#,
                 #"{"Services":[{"Name":"web"},{"Name":"billing"}]}"#))
         let routes = try set.read(.route, "8080", as: EnvoyRouteConfiguration.self).virtualHosts[0].routes
-            .filter(\.match.headers.isEmpty)
+            .dropFirst().filter(\.match.headers.isEmpty)
         #expect(routes.map(\.match.prefix) == ["/billing", "/none", "/"])
         #expect(routes.prefix(2).map(\.route.cluster) == [self.name("billing"), "nowhere"])
         #expect(routes.last?.route.weightedClusters.clusters.map(\.name) == [self.name("web"), self.name("billing")])

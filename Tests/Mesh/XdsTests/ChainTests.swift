@@ -54,7 +54,7 @@ struct ChainTests {
         let set = try made.resources()
         #expect(set[.cluster].keys.sorted() == [apiCluster, "local_app"])
         let cluster = try set.read(.cluster, apiCluster, as: EnvoyCluster.self)
-        #expect(cluster.outlierDetection.maxEjectionPercent.value == 50 && cluster.lbConfig == nil)
+        #expect(cluster.outlierDetection.maxEjectionPercent.value == 100 && cluster.lbConfig == nil)
         #expect(cluster.outlierDetection.baseEjectionTime.seconds == 10)
     }
 

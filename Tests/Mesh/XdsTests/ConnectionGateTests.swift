@@ -1,5 +1,6 @@
 import EnvoyProtocol
 import MeshPolicy
+import SwiftProtobuf
 import TestSupport
 import Testing
 import Units
@@ -27,6 +28,60 @@ struct ConnectionGateTests {
             versions.append(version)
             allowed = now
         }
+    }
+
+    @Test func theHandshakeAdmitsExactlyTheAllowedCallers() throws {
+        var random = SplitMix64(seed: 8)
+        let names = ["a", "ab", "abc", "a-b", "a.b", "b", "a b", "a]", "é"]
+        var roots = EnvoySecret()
+        roots.validationContext.trustedCa.inlineString = "roots"
+        for _ in 0..<scaled(100) {
+            let intentions = (names + ["*"]).compactMap { random.pick([allow($0), deny($0), nil]) }
+            let rules = DestinationRules(intentions: intentions, fallback: random.pick([.allow, .deny]))
+            let encoded = try sidecar(.tcp, rules).callerSecrets { _ in try? EncodedResource("roots", roots) }
+            let context = try EnvoySecret(serializedBytes: try #require(encoded.first).message.resource.value)
+                .validationContext
+            #expect(context.trustedCa.inlineString == "roots")
+            let matcher = try #require(context.matchTypedSubjectAltNames.first).matcher
+            for name in names + ["abcd", "ac", "axb", "c"] {
+                let isAllowed = rules.decide(from: name, request: nil) == .allow
+                #expect(identity(name).uris.allSatisfy { matcher.fits($0) == isAllowed }, "\(name) with \(intentions)")
+                #expect(!matcher.fits(ServiceIdentity(trustDomain: "other", datacenter: "dc1", service: name).uri))
+            }
+        }
+    }
+
+    @Test func streamsEndWheneverARequestLosesItsAccess() throws {
+        var random = SplitMix64(seed: 9)
+        let permissions = ["/", "/a", "/b"].flatMap { path in
+            Intention.Action.allCases.map { Permission(action: $0, http: HTTPMatch(path: .prefix(path))) }
+        }
+        var (gate, allowed, kept) = (ConnectionGate?.none, Set<String>(), 0)
+        var bySource: [String: Intention.Rule] = [:]
+        for _ in 0..<scaled(600) {
+            let list = (0...random.below(3)).map { _ in random.pick(permissions) }
+            bySource[random.pick(["a", "b", "*"])] = random.pick([
+                .action(.allow), .action(.deny), .permissions(list), nil,
+            ])
+            let intentions = bySource.sorted { $0.key > $1.key }.map {
+                Intention(source: $0.key, destination: "web", rule: $0.value)
+            }
+            let rules = DestinationRules(intentions: intentions, fallback: .deny)
+            var now: Set<String> = []
+            for source in ["a", "b", "c"] {
+                for path in ["/a", "/b", "/c"]
+                where rules.decide(from: source, request: RequestFacts(method: "GET", path: path)) == .allow {
+                    now.insert(source + path)
+                }
+            }
+            let next = ConnectionGate(rules, readsRequests: true, after: gate, origin: "1")
+            if next.mark == gate?.mark {
+                kept += 1
+                #expect(allowed.isSubset(of: now), "\(intentions)")
+            }
+            (gate, allowed) = (next, now)
+        }
+        #expect(kept > scaled(200))
     }
 
     @Test func aForgottenHistoryDoesNotBringItsFirstMarkBack() {

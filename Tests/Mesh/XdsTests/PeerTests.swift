@@ -218,8 +218,12 @@ import Xds
         for chain in try self.inbound().filterChains where chain.hasTransportSocket {
             let tls = try EnvoyDownstreamTlsContext(serializedBytes: chain.transportSocket.typedConfig.value)
             #expect(tls.requireClientCertificate.value)
-            guard tls.commonTlsContext.validationContextSdsSecretConfig.name == self.roots(of: side) else { continue }
-            #expect(self.resources()[.secret][self.roots(of: side)] != nil)
+            let name: String = tls.commonTlsContext.validationContextSdsSecretConfig.name
+            let trusted = try self.resources().read(.secret, name, as: EnvoySecret.self).validationContext.trustedCa
+            let own = try? self.resources()[.secret][self.roots(of: side)].map {
+                try EnvoySecret(serializedBytes: $0.message.resource.value)
+            }
+            guard trusted == own?.validationContext.trustedCa else { continue }
             if chain.filters.count > 1 {
                 found.append(try self.resources().connectionRules(chain.filters[0]).rules)
                 continue

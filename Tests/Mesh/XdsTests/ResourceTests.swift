@@ -48,15 +48,17 @@ struct ResourceTests {
         let chain = try #require(listener.filterChains.first)
         let context = try EnvoyDownstreamTlsContext(serializedBytes: chain.transportSocket.typedConfig.value)
         #expect(context.requireClientCertificate.value)
-        #expect(context.commonTlsContext.validationContextSdsSecretConfig.name == "connect-root")
+        #expect(
+            context.commonTlsContext.validationContextSdsSecretConfig.name
+                == (spoken.isHTTP ? "connect-root" : "callers:web"))
         #expect(context.commonTlsContext.tlsCertificateSdsSecretConfigs.map(\.name) == ["connect-leaf"])
     }
 
     /// `/v1/../secret` would pass a rule for `/v1/`.
     @Test func pathsAreNormalisedBeforeRulesLookAtThem() throws {
         let manager = try sidecar(.http).resources().requests(self.publicListener)
-        #expect(manager.normalizePath.value && manager.mergeSlashes)
-        #expect(manager.pathWithEscapedSlashesAction == .unescapeAndForward)
+        #expect(manager.normalizePath.value && !manager.mergeSlashes)
+        #expect(manager.pathWithEscapedSlashesAction == .keepUnchanged)
         #expect(
             manager.httpFilters.map(\.name) == ["tokens:public_listener"]
                 + ["rbac", "local_ratelimit", "router"].map { "envoy.filters.http.\($0)" })
@@ -64,10 +66,11 @@ struct ResourceTests {
     }
 
     /// A rule in the listener would apply only to new connections. Existing ones may stay in a pool for minutes.
-    @Test func aRuleAboutRequestsChangesNothingButTheRoute() throws {
+    @Test func aRuleAboutRequestsChangesNothingButTheRouteAndTheMark() throws {
         let before = try sidecar(.http, rules(allow("shop"))).resources()
         let after = try sidecar(.http, rules(deny("shop"))).resources()
-        #expect(before.differences(after) == ["public_listener"])
+        #expect(before.differences(after) == ["public_listener", self.publicListener])
+        #expect(try before.filters(self.publicListener) == after.filters(self.publicListener))
         let tcp = try sidecar(.tcp, rules(allow("shop"))).resources()
         let changed = try sidecar(.tcp, rules(deny("shop"))).resources().differences(tcp)
         #expect(changed.filter { !$0.hasPrefix("intentions:") } == [self.publicListener])

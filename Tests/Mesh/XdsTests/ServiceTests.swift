@@ -275,7 +275,7 @@ import Xds
                 _ = try await next()
             }
         }
-        #expect(error?.message == #""proxy" is now registered for another service: connect again"#)
+        #expect(error?.message == #""proxy" has another registration or other permissions now: connect again"#)
     }
 
     @Test func aRefusalIsNewOnceAndShownWhileTheProxyTries() {

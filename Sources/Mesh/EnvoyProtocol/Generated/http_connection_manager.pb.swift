@@ -79,6 +79,41 @@ public nonisolated struct EnvoyHttpFilter: Sendable {
   public init() {}
 }
 
+public nonisolated struct EnvoyResponseMapper: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var filter: EnvoyAccessLogFilter {
+    get {_filter ?? EnvoyAccessLogFilter()}
+    set {_filter = newValue}
+  }
+  /// Returns true if `filter` has been explicitly set.
+  public var hasFilter: Bool {self._filter != nil}
+  /// Clears the value of `filter`. Subsequent reads from it will return its default value.
+  public mutating func clearFilter() {self._filter = nil}
+
+  public var headersToAdd: [EnvoyHeaderValueOption] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _filter: EnvoyAccessLogFilter? = nil
+}
+
+public nonisolated struct EnvoyLocalReplyConfig: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var mappers: [EnvoyResponseMapper] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct EnvoyHttpConnectionManager: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -167,6 +202,11 @@ public nonisolated struct EnvoyHttpConnectionManager: @unchecked Sendable {
   /// Clears the value of `setCurrentClientCertDetails`. Subsequent reads from it will return its default value.
   public mutating func clearSetCurrentClientCertDetails() {_uniqueStorage()._setCurrentClientCertDetails = nil}
 
+  public var proxy100Continue: Bool {
+    get {_storage._proxy100Continue}
+    set {_uniqueStorage()._proxy100Continue = newValue}
+  }
+
   public var xffNumTrustedHops: UInt32 {
     get {_storage._xffNumTrustedHops}
     set {_uniqueStorage()._xffNumTrustedHops = newValue}
@@ -222,6 +262,15 @@ public nonisolated struct EnvoyHttpConnectionManager: @unchecked Sendable {
   public var hasCommonHTTPProtocolOptions: Bool {_storage._commonHTTPProtocolOptions != nil}
   /// Clears the value of `commonHTTPProtocolOptions`. Subsequent reads from it will return its default value.
   public mutating func clearCommonHTTPProtocolOptions() {_uniqueStorage()._commonHTTPProtocolOptions = nil}
+
+  public var localReplyConfig: EnvoyLocalReplyConfig {
+    get {_storage._localReplyConfig ?? EnvoyLocalReplyConfig()}
+    set {_uniqueStorage()._localReplyConfig = newValue}
+  }
+  /// Returns true if `localReplyConfig` has been explicitly set.
+  public var hasLocalReplyConfig: Bool {_storage._localReplyConfig != nil}
+  /// Clears the value of `localReplyConfig`. Subsequent reads from it will return its default value.
+  public mutating func clearLocalReplyConfig() {_uniqueStorage()._localReplyConfig = nil}
 
   public var requestHeadersTimeout: SwiftProtobuf.Google_Protobuf_Duration {
     get {_storage._requestHeadersTimeout ?? SwiftProtobuf.Google_Protobuf_Duration()}
@@ -580,9 +629,78 @@ nonisolated extension EnvoyHttpFilter: SwiftProtobuf.Message, SwiftProtobuf._Mes
   }
 }
 
+nonisolated extension EnvoyResponseMapper: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ResponseMapper"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}filter\0\u{4}\u{4}headers_to_add\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._filter) }()
+      case 5: try { try decoder.decodeRepeatedMessageField(value: &self.headersToAdd) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._filter {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    if !self.headersToAdd.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.headersToAdd, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyResponseMapper, rhs: EnvoyResponseMapper) -> Bool {
+    if lhs._filter != rhs._filter {return false}
+    if lhs.headersToAdd != rhs.headersToAdd {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyLocalReplyConfig: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".LocalReplyConfig"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}mappers\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.mappers) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.mappers.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.mappers, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyLocalReplyConfig, rhs: EnvoyLocalReplyConfig) -> Bool {
+    if lhs.mappers != rhs.mappers {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".HttpConnectionManager"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}codec_type\0\u{3}stat_prefix\0\u{1}rds\0\u{4}\u{2}http_filters\0\u{2}\u{2}tracing\0\u{3}http_protocol_options\0\u{3}http2_protocol_options\0\u{4}\u{4}access_log\0\u{3}use_remote_address\0\u{4}\u{2}forward_client_cert_details\0\u{3}set_current_client_cert_details\0\u{4}\u{2}xff_num_trusted_hops\0\u{4}\u{4}upgrade_configs\0\u{3}stream_idle_timeout\0\u{4}\u{5}max_request_headers_kb\0\u{3}normalize_path\0\u{4}\u{2}preserve_external_request_id\0\u{3}merge_slashes\0\u{4}\u{2}common_http_protocol_options\0\u{4}\u{6}request_headers_timeout\0\u{4}\u{4}path_with_escaped_slashes_action\0\u{4}\u{2}strip_trailing_host_dot\0\u{4}\u{b}http1_safe_max_connection_duration\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}codec_type\0\u{3}stat_prefix\0\u{1}rds\0\u{4}\u{2}http_filters\0\u{2}\u{2}tracing\0\u{3}http_protocol_options\0\u{3}http2_protocol_options\0\u{4}\u{4}access_log\0\u{3}use_remote_address\0\u{4}\u{2}forward_client_cert_details\0\u{3}set_current_client_cert_details\0\u{3}proxy_100_continue\0\u{3}xff_num_trusted_hops\0\u{4}\u{4}upgrade_configs\0\u{3}stream_idle_timeout\0\u{4}\u{5}max_request_headers_kb\0\u{3}normalize_path\0\u{4}\u{2}preserve_external_request_id\0\u{3}merge_slashes\0\u{4}\u{2}common_http_protocol_options\0\u{4}\u{3}local_reply_config\0\u{4}\u{3}request_headers_timeout\0\u{4}\u{4}path_with_escaped_slashes_action\0\u{4}\u{2}strip_trailing_host_dot\0\u{4}\u{b}http1_safe_max_connection_duration\0")
 
   fileprivate class _StorageClass {
     var _codecType: EnvoyHttpConnectionManager.CodecType = .auto
@@ -596,6 +714,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
     var _useRemoteAddress: SwiftProtobuf.Google_Protobuf_BoolValue? = nil
     var _forwardClientCertDetails: EnvoyHttpConnectionManager.ForwardClientCertDetails = .sanitize
     var _setCurrentClientCertDetails: EnvoyHttpConnectionManager.SetCurrentClientCertDetails? = nil
+    var _proxy100Continue: Bool = false
     var _xffNumTrustedHops: UInt32 = 0
     var _upgradeConfigs: [EnvoyHttpConnectionManager.UpgradeConfig] = []
     var _streamIdleTimeout: SwiftProtobuf.Google_Protobuf_Duration? = nil
@@ -604,6 +723,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
     var _preserveExternalRequestID: Bool = false
     var _mergeSlashes: Bool = false
     var _commonHTTPProtocolOptions: EnvoyHttpProtocolOptions? = nil
+    var _localReplyConfig: EnvoyLocalReplyConfig? = nil
     var _requestHeadersTimeout: SwiftProtobuf.Google_Protobuf_Duration? = nil
     var _pathWithEscapedSlashesAction: EnvoyHttpConnectionManager.PathWithEscapedSlashesAction = .implementationSpecificDefault
     var _stripTrailingHostDot: Bool = false
@@ -629,6 +749,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
       _useRemoteAddress = source._useRemoteAddress
       _forwardClientCertDetails = source._forwardClientCertDetails
       _setCurrentClientCertDetails = source._setCurrentClientCertDetails
+      _proxy100Continue = source._proxy100Continue
       _xffNumTrustedHops = source._xffNumTrustedHops
       _upgradeConfigs = source._upgradeConfigs
       _streamIdleTimeout = source._streamIdleTimeout
@@ -637,6 +758,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
       _preserveExternalRequestID = source._preserveExternalRequestID
       _mergeSlashes = source._mergeSlashes
       _commonHTTPProtocolOptions = source._commonHTTPProtocolOptions
+      _localReplyConfig = source._localReplyConfig
       _requestHeadersTimeout = source._requestHeadersTimeout
       _pathWithEscapedSlashesAction = source._pathWithEscapedSlashesAction
       _stripTrailingHostDot = source._stripTrailingHostDot
@@ -682,6 +804,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
         case 14: try { try decoder.decodeSingularMessageField(value: &_storage._useRemoteAddress) }()
         case 16: try { try decoder.decodeSingularEnumField(value: &_storage._forwardClientCertDetails) }()
         case 17: try { try decoder.decodeSingularMessageField(value: &_storage._setCurrentClientCertDetails) }()
+        case 18: try { try decoder.decodeSingularBoolField(value: &_storage._proxy100Continue) }()
         case 19: try { try decoder.decodeSingularUInt32Field(value: &_storage._xffNumTrustedHops) }()
         case 23: try { try decoder.decodeRepeatedMessageField(value: &_storage._upgradeConfigs) }()
         case 24: try { try decoder.decodeSingularMessageField(value: &_storage._streamIdleTimeout) }()
@@ -690,6 +813,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
         case 32: try { try decoder.decodeSingularBoolField(value: &_storage._preserveExternalRequestID) }()
         case 33: try { try decoder.decodeSingularBoolField(value: &_storage._mergeSlashes) }()
         case 35: try { try decoder.decodeSingularMessageField(value: &_storage._commonHTTPProtocolOptions) }()
+        case 38: try { try decoder.decodeSingularMessageField(value: &_storage._localReplyConfig) }()
         case 41: try { try decoder.decodeSingularMessageField(value: &_storage._requestHeadersTimeout) }()
         case 45: try { try decoder.decodeSingularEnumField(value: &_storage._pathWithEscapedSlashesAction) }()
         case 47: try { try decoder.decodeSingularBoolField(value: &_storage._stripTrailingHostDot) }()
@@ -739,6 +863,9 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
       try { if let v = _storage._setCurrentClientCertDetails {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 17)
       } }()
+      if _storage._proxy100Continue != false {
+        try visitor.visitSingularBoolField(value: _storage._proxy100Continue, fieldNumber: 18)
+      }
       if _storage._xffNumTrustedHops != 0 {
         try visitor.visitSingularUInt32Field(value: _storage._xffNumTrustedHops, fieldNumber: 19)
       }
@@ -762,6 +889,9 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
       }
       try { if let v = _storage._commonHTTPProtocolOptions {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 35)
+      } }()
+      try { if let v = _storage._localReplyConfig {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 38)
       } }()
       try { if let v = _storage._requestHeadersTimeout {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 41)
@@ -795,6 +925,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
         if _storage._useRemoteAddress != rhs_storage._useRemoteAddress {return false}
         if _storage._forwardClientCertDetails != rhs_storage._forwardClientCertDetails {return false}
         if _storage._setCurrentClientCertDetails != rhs_storage._setCurrentClientCertDetails {return false}
+        if _storage._proxy100Continue != rhs_storage._proxy100Continue {return false}
         if _storage._xffNumTrustedHops != rhs_storage._xffNumTrustedHops {return false}
         if _storage._upgradeConfigs != rhs_storage._upgradeConfigs {return false}
         if _storage._streamIdleTimeout != rhs_storage._streamIdleTimeout {return false}
@@ -803,6 +934,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
         if _storage._preserveExternalRequestID != rhs_storage._preserveExternalRequestID {return false}
         if _storage._mergeSlashes != rhs_storage._mergeSlashes {return false}
         if _storage._commonHTTPProtocolOptions != rhs_storage._commonHTTPProtocolOptions {return false}
+        if _storage._localReplyConfig != rhs_storage._localReplyConfig {return false}
         if _storage._requestHeadersTimeout != rhs_storage._requestHeadersTimeout {return false}
         if _storage._pathWithEscapedSlashesAction != rhs_storage._pathWithEscapedSlashesAction {return false}
         if _storage._stripTrailingHostDot != rhs_storage._stripTrailingHostDot {return false}

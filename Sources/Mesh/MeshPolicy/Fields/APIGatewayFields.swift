@@ -231,9 +231,11 @@ extension UnusedSettings {
         }
         for (place, rule) in fields.list("Rules").enumerated() {
             let (path, services) = ("Rules[\(place)].", rule.list("Services"))
-            self.note(
-                rule.object("Filters").object("RetryFilter").hasZeroRetries, path + "Filters.RetryFilter.NumRetries",
-                "0 counts as not set. Remove RetryOn and RetryOnStatusCodes to turn these retries off")
+            if case let retries = rule.object("Filters").object("RetryFilter"), retries.hasZeroRetries {
+                self.note(
+                    ["RetryOn", "RetryOnStatusCodes"], of: retries, at: path + "Filters.RetryFilter.", "NumRetries is 0"
+                )
+            }
             if services.count == 1, services[0].object("Filters").has("URLRewrite") {
                 self.note(
                     ["URLRewrite"], of: rule.object("Filters"), at: path + "Filters.", "that of the service counts")

@@ -94,7 +94,6 @@ extension HTTPRoute {
 
 extension RouteMatch {
     fileprivate var takesAll: Bool {
-        (self.path ?? .prefix("/")) == .prefix("/") && self.methods.isEmpty && self.headers.isEmpty
-            && self.parameters.isEmpty
+        self.takesAllPaths && self.methods.isEmpty && self.headers.isEmpty && self.parameters.isEmpty
     }
 }

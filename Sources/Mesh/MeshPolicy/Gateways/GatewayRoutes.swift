@@ -116,8 +116,7 @@ extension HTTPRoute.Rule {
         var action = RouteAction()
         action.prefixRewrite = filters.object("URLRewrite").text("Path")
         let (retries, limits) = (filters.object("RetryFilter"), filters.object("TimeoutFilter"))
-        // Go's clients send 0 if it is not set.
-        action.retries.count = retries.integer("NumRetries")
+        action.retries.count = retries.integerOrZero("NumRetries")
         action.retries.conditions = retries.texts("RetryOn")
         action.retries.statusCodes = retries.integers("RetryOnStatusCodes")
         action.retries.onConnectFailure = retries.flag("RetryOnConnectFailure")

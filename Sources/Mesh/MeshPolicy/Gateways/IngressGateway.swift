@@ -72,12 +72,15 @@ extension IngressGateway.Service {
         var limits = ConnectionLimits()
         limits.apply(defaults)
         limits.apply(fields)
-        let check = [fields, defaults].first { $0.has("PassiveHealthCheck") }?.object("PassiveHealthCheck")
+        var check: PassiveHealthCheck?
+        for block in [defaults, fields] where block.has("PassiveHealthCheck") {
+            check = PassiveHealthCheck(block.object("PassiveHealthCheck"), over: check ?? PassiveHealthCheck())
+        }
         self.init(
             name: fields.text("Name"), hosts: fields.texts("Hosts"),
             requestHeaders: IngressGateway.HeaderChanges(fields.object("RequestHeaders")),
             responseHeaders: IngressGateway.HeaderChanges(fields.object("ResponseHeaders")), limits: limits,
-            passiveHealthCheck: check.map { PassiveHealthCheck($0) })
+            passiveHealthCheck: check)
     }
 }
 

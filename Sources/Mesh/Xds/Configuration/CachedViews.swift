@@ -58,7 +58,9 @@ public struct CachedViews: Codable, Sendable {
     var isSilent: Bool?
     /// The addresses of far mesh gateways, by host name. Nil for none.
     var gatewayAddresses: [String: [String]]?
-    /// The sidecars that read server names for peers. Nil for none.
+    /// By proxy. Nil for none.
+    var admissions: [String: Admission]?
+    /// The sidecars that read server names. Nil for none.
     var peerCallees: Set<String>?
     /// The topics and chains that were too large.
     public private(set) var omitted: [String]?

@@ -25,7 +25,7 @@ extension ProxyConfigurations {
         guard let proxy = self.core.proxies[id], let resources = proxy.resources else { return .unconfirmed }
         if self.arrivals.confirmed[id]?.stamps != proxy.stamps {
             let prefix: String = proxy.registration.kind == .sidecar ? MeshName.publicListener : ""
-            for stream in proxy.streams.compactMap({ self.streams[$0] }) {
+            for stream in (proxy.streams + proxy.inboundStreams).compactMap({ self.streams[$0] }) {
                 if let found = stream.session.obstacle(toIntentionsIn: resources, prefix: prefix) { return found }
             }
         }

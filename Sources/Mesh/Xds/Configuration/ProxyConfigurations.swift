@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import EnvoyMetrics
 import GRPC
 import LocalAgent
 import Logging
@@ -92,11 +93,29 @@ actor ProxyConfigurations {
         if self.core.isRegistered(id) { self.core.checks.sources[id] = source }
         self.obey(self.core.link(self.world.cluster.otherDatacenters))
         let directives: [ProxyDirective] = try self.core.open(stream.id, at: id, as: registration, caller, grant)
-        stream.resume(self.core.chains[id] ?? [:], self.doubts.removeValue(forKey: id) ?? [:])
-        self.streams[stream.id] = stream
-        self.obey(directives)
+        self.begin(stream, for: id, restriction: nil, directives + self.core.admit(stream.token, at: id))
         // The gateway's entry may have changed meanwhile.
         if grant != nil { await self.checkGrants(of: id) }
+    }
+
+    /// Sends what checks inbound calls to a stream that `open` has refused, if its token has an `Admission`.
+    /// - Returns: why it gets no more than that. Nil if it gets nothing.
+    func openInbound(_ stream: AdsStream, for id: String, after refusal: XdsError) -> XdsError? {
+        var reason: XdsError = refusal
+        switch refusal {
+        case .denied, .deregistered: break
+        case .unknownProxy: reason = .deregistered(id)
+        case .changed, .notAProxy, .badRequest, .overloaded, .badCertificate, .shuttingDown: return nil
+        }
+        guard let directives = self.core.openInbound(stream.id, at: id, token: stream.token) else { return nil }
+        self.begin(stream, for: id, restriction: reason, directives)
+        return reason
+    }
+
+    private func begin(_ stream: AdsStream, for id: String, restriction: XdsError?, _ directives: [ProxyDirective]) {
+        stream.resume(self.core.chains[id] ?? [:], self.doubts.removeValue(forKey: id) ?? [:], restriction: restriction)
+        self.streams[stream.id] = stream
+        self.obey(directives)
     }
 
     /// Connecting a UDP socket sends nothing, and lets the kernel choose the route.
@@ -111,7 +130,7 @@ actor ProxyConfigurations {
 
     func close(_ stream: AdsStream, for id: String) {
         if case let doubts = stream.doubts, !doubts.isEmpty {
-            self.doubts = self.doubts.filter { self.core.isRegistered($0.key) }
+            self.doubts = self.doubts.filter { self.core.isKnown($0.key) }
             self.doubts[id] = doubts
         }
         _ = self.confirmIntentions(of: id)
@@ -147,6 +166,17 @@ actor ProxyConfigurations {
                 self.obey(self.core.authorized(stream, at: id, result))
             }
         }
+        for (id, proxy) in self.core.proxies where self.core.isRegistered(id) {
+            for stream in proxy.inboundStreams.compactMap({ self.streams[$0] }) {
+                if case .success = await self.authorize(stream.token, for: proxy.registration.service) {
+                    stream.mailbox.end(.changed(id))
+                }
+            }
+        }
+        let tokens: [String: [String]] = self.core.proxies.mapValues { proxy in
+            (proxy.streams + proxy.inboundStreams).compactMap { self.streams[$0]?.token }
+        }
+        self.pass { $0.ageAdmissions(except: tokens) }
     }
 
     private func authorize(_ token: String, for service: String) async -> Result<Caller, XdsError> {

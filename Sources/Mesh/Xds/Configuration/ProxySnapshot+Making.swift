@@ -30,6 +30,8 @@ public struct MeshFacts: Sendable, Equatable {
     public var hidden: Set<String> = []
     /// The instances of clusters outside of the mesh, if some of them have a host name as address.
     public var hosts: [String: [MeshInstance]] = [:]
+    /// By cluster: see `ExternalService.addresses`.
+    var addresses: [String: [String]] = [:]
     /// The server names that the endpoints need, by cluster: see `Reach.serverName`.
     public var serverNames: [String: String] = [:]
     /// By cluster: see `MeshCluster.ejectedPercent`.

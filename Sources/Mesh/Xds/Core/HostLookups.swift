@@ -1,3 +1,4 @@
+import EnvoyMetrics
 import LocalAgent
 import MeshPolicy
 import Units

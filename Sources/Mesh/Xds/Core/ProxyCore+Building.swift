@@ -43,19 +43,16 @@ extension ProxyCore {
             ProxySnapshot(registration, reader, $0, after: proxy.snapshot)
         }
         if self.awaitsKeys(of: snapshot, at: id) { return }
-        // Envoy drains a listener that begins to read server names. So a new one does that at once if there are peers,
-        // or a platform that may add ports.
+        // Envoy drains a listener that begins to read server names. So a new one does that at once, for later exports and ports.
         let isNew: Bool = proxy.snapshot == nil && self.chains[id] == nil
         let needsNames: Bool = !snapshot.exports.isEmpty || registration.localPorts.contains(where: \.isExtra)
-        if registration.kind == .sidecar, needsNames || isNew && (self.peers.exist || self.hasPlatform),
-            self.peers.callees.insert(id).inserted
-        {
+        if registration.kind == .sidecar, needsNames || isNew, self.peers.callees.insert(id).inserted {
             self.work.isUnsaved = true
         }
         self.exposeChecks(of: proxy.registration, in: &snapshot)
         snapshot.readsServerNames = self.peers.callees.contains(id)
         snapshot.expectsPorts = snapshot.readsServerNames && self.hasPlatform
-        if self.gates.mark(&snapshot, of: id) { self.work.isUnsaved = true }
+        if self.gates.mark(&snapshot, of: id, after: proxy.snapshot) { self.work.isUnsaved = true }
         let stamps: [String: String] = snapshot.intentionStamps(in: registry)
         if snapshot == proxy.snapshot {
             self.proxies[id]?.stamps = stamps
@@ -131,6 +128,7 @@ extension ProxyCore {
                 facts.importedProtocols[target.service] = spoken
             }
             if !reach.hosts.isEmpty { facts.hosts[cluster] = reach.hosts }
+            if !reach.addresses.isEmpty { facts.addresses[cluster] = reach.addresses }
         }
         switch registration.kind {
         case .apiGateway: break
@@ -148,7 +146,7 @@ extension ProxyCore {
             // After a restart of the agent, an Envoy must keep its services until their rights are known.
             if proxy.parts == nil, !proxy.grants.values.allSatisfy(\.isComplete) { return nil }
             facts.services = self.servicesOutsideOfMesh
-            facts.permitted = proxy.permitted
+            facts.permitted = proxy.isInboundOnly ? self.formerServices(of: id) : proxy.permitted
         }
         return facts
     }
@@ -172,6 +170,11 @@ extension ProxyCore {
         }
         if let roots = self.secrets.roots { resources.insert(.secret, roots) }
         for roots in self.peerRoots(for: parts.snapshot) { resources.insert(.secret, roots) }
+        let callers: [EncodedResource]? = try? parts.snapshot.callerSecrets { peer in
+            if let peer { self.peers.roots[peer.name] } else { self.secrets.roots }
+        }
+        // Roots that were encoded before do not fail now.
+        for secret in callers ?? [] { resources.insert(.secret, secret) }
         if let leaf = self.secrets.leaves[proxy.registration.service] { resources.insert(.secret, leaf.own) }
         for service in parts.snapshot.represented {
             if let leaf = self.secrets.leaves[service] { resources.insert(.secret, leaf.gateways) }

@@ -39,6 +39,8 @@ struct Reach: Sendable {
     /// The problems that come from the proxy's token.
     var problems: Set<ProxySnapshot.Problem>
     var ejectedPercent: UInt32?
+    /// See `ExternalService.addresses`.
+    var addresses: [String] = []
     /// The last known protocol of the first target, if that is at a peer.
     var importedProtocol: ServiceProtocol?
     /// The instances of each target. Empty unless their order depends on the proxy's locality.
@@ -71,6 +73,7 @@ struct Reach: Sendable {
     func hasOtherSettings(than other: Self?) -> Bool {
         self.hosts != other?.hosts ?? [] || self.serverName != other?.serverName
             || self.ejectedPercent != other?.ejectedPercent || self.importedProtocol != other?.importedProtocol
+            || self.addresses != other?.addresses ?? []
     }
 
     func hasOtherEndpoints(than other: Self?) -> Bool {
@@ -246,6 +249,12 @@ extension ProxyCore {
                 endpoints: endpoints, hosts: hosts, serverName: serverName,
                 active: isWritten ? 0 : lists.firstIndex { !$0.isEmpty }, problems: problems,
                 ejectedPercent: ProxyDefaults.ejectedPercent(among: lists, after: last?.ejectedPercent))
+            if let target = destination.targets.first, target.certifiesAddresses {
+                let rows: [ServiceHealth] = self.catalog.services[target.service.service]?.all ?? []
+                reach.addresses = Set(
+                    rows.compactMap { MeshInstance(outside: $0)?.address } + lists.joined().map(\.address)
+                ).sorted()
+            }
             reach.importedProtocol =
                 destination.targets.first.flatMap { self.importedView(of: $0)?.spoken } ?? last?.importedProtocol
             if !isWritten, hosts.isEmpty, destination.targets.contains(where: \.prefersNearby) {

@@ -21,7 +21,8 @@ extension ProxyCore {
 
     /// The ids of the connected ones, in order.
     var terminatingGateways: [String] {
-        self.proxies.filter { $0.value.registration.kind == .terminatingGateway }.keys.sorted()
+        self.proxies.filter { $0.value.registration.kind == .terminatingGateway && !$0.value.isInboundOnly }.keys
+            .sorted()
     }
 
     mutating func checkAllGrants() {

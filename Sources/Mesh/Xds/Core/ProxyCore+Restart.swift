@@ -19,6 +19,7 @@ extension ProxyCore {
         (self.saved, self.gates.all, self.secrets.tokenKeys) = (views, views.gates ?? [:], views.tokenKeys)
         self.secrets.unclaimedKeys = Set(self.secrets.tokenKeys.keys)
         self.chains = views.chains ?? [:]
+        self.admissions = views.admissions ?? [:]
         self.restoreCheckPorts()
         let places: Set<String> = Set((views.far ?? [:]).keys)
         self.datacenters = places.filter { Place.peer(of: $0) == nil }
@@ -30,10 +31,10 @@ extension ProxyCore {
     /// The catalog alone counts from the next state of each topic on.
     public mutating func endSettling() {
         self.isSettling = false
-        for id in self.gates.all.keys where !self.isRegistered(id) { self.gates.forget(id) }
-        self.chains = self.chains.filter { self.isRegistered($0.key) }
-        for id in self.checks.ports.keys where !self.isRegistered(id) { self.forgetChecks(of: id) }
-        self.peers.callees = self.peers.callees.filter { self.isRegistered($0) }
+        for id in self.gates.all.keys where !self.isKnown(id) { self.gates.forget(id) }
+        self.chains = self.chains.filter { self.isKnown($0.key) }
+        for id in self.checks.ports.keys where !self.isKnown(id) { self.forgetChecks(of: id) }
+        self.peers.callees = self.peers.callees.filter { self.isKnown($0) }
     }
 
     /// The ids of the services with a critical check. The catalog need not show them as healthy. Nil stands for all.
@@ -58,7 +59,7 @@ extension ProxyCore {
     // MARK: - Saving
 
     mutating func remember(_ chains: HeldChains, of id: String) -> [ProxyDirective] {
-        guard self.isRegistered(id), self.chains[id] != chains else { return [] }
+        guard self.isKnown(id), self.chains[id] != chains else { return [] }
         self.chains[id] = chains
         self.findCheckListeners(of: id)
         return [.save]
@@ -79,8 +80,9 @@ extension ProxyCore {
         views.tokenKeys = self.secrets.tokenKeys.filter {
             self.isSettling || !self.secrets.unclaimedKeys.contains($0.key)
         }
-        views.gates = self.gates.all.filter { self.isSettling || self.isRegistered($0.key) }
+        views.gates = self.gates.all.filter { self.isSettling || self.isKnown($0.key) }
         views.keep(self.chains)
+        if !self.admissions.isEmpty { views.admissions = self.admissions }
         self.keepFarViews(in: &views)
         if let rows = self.peers.rows { views.keepAll(from: rows) }
         if !self.peers.callees.isEmpty { views.peerCallees = self.peers.callees }

@@ -33,7 +33,7 @@ extension ProxyCore {
             let resource: EncodedResource = try .roots(roots)
             self.secrets.roots = resource
             self.clear(.roots)
-            self.replace(.secret, resource, in: Set(self.proxies.keys))
+            self.work.unassembled.formUnion(self.proxies.keys)
         } catch {
             let summary = "new root certificates can't be used: proxies keep the old ones"
             self.raise(.roots, Problem(summary: summary, reason: "\(error)"))

@@ -1,4 +1,5 @@
 import AccessPolicy
+import EnvoyMetrics
 import LocalAgent
 import MeshPolicy
 import Protocol
@@ -35,14 +36,14 @@ extension ProxyCore {
         let revision: UInt64 = self.registrations.state.checksRevision
         let changed: [String] = self.registrations.update(state)
         for id in changed {
+            self.updateAdmission(of: id)
             guard let row = self.registrations[id] else {
-                self.gates.forget(id)
-                self.chains[id] = nil
-                self.forgetChecks(of: id)
-                self.peers.callees.remove(id)
+                if self.admissions[id] == nil { self.forget(id) }
                 self.remove(id, because: .deregistered(id))
                 continue
             }
+            // The Envoy connects again, and may then get its whole configuration.
+            if self.proxies[id]?.isInboundOnly == true { self.remove(id, because: .changed(id)) }
             guard let known = self.proxies[id]?.registration else { continue }
             do throws(XdsError) {
                 let registration = try ProxyRegistration(row)
@@ -65,6 +66,16 @@ extension ProxyCore {
 
     func isRegistered(_ id: String) -> Bool { self.registrations[id] != nil }
 
+    /// True if the proxy is registered, or its Envoy may still run.
+    func isKnown(_ id: String) -> Bool { self.isRegistered(id) || self.admissions[id] != nil }
+
+    mutating func forget(_ id: String) {
+        self.gates.forget(id)
+        self.chains[id] = nil
+        self.forgetChecks(of: id)
+        self.peers.callees.remove(id)
+    }
+
     /// The registration for which the token of a new stream must be checked.
     public func registration(of id: String) throws(XdsError) -> ProxyRegistration {
         if self.isStopping { throw .shuttingDown }
@@ -72,7 +83,8 @@ extension ProxyCore {
             if self.registrations.deregistered.contains(id) { throw .deregistered(id) }
             throw .unknownProxy("no proxy with the id \"\(id)\" is registered at this agent")
         }
-        return if let known = self.proxies[id]?.registration { known } else { try ProxyRegistration(row) }
+        if let known = self.proxies[id], !known.isInboundOnly { return known.registration }
+        return try ProxyRegistration(row)
     }
 
     // MARK: - Streams
@@ -86,6 +98,7 @@ extension ProxyCore {
     ) throws(XdsError) -> [ProxyDirective] {
         let registration: ProxyRegistration = try self.registration(of: id)
         guard registration.hasIdentity(of: checked) else { throw .changed(id) }
+        if self.proxies[id]?.isInboundOnly == true { self.remove(id, because: .changed(id)) }
         if self.proxies[id] == nil {
             self.proxies[id] = Proxy(registration: registration)
             self.updateNeeds(of: id)
@@ -100,11 +113,12 @@ extension ProxyCore {
     }
 
     public mutating func close(_ stream: UInt64, at id: String) -> [ProxyDirective] {
-        guard let place = self.proxies[id]?.streams.firstIndex(of: stream) else { return [] }
-        self.proxies[id]?.streams.remove(at: place)
-        if self.proxies[id]?.streams.isEmpty == true {
+        guard let proxy = self.proxies[id], (proxy.streams + proxy.inboundStreams).contains(stream) else { return [] }
+        self.proxies[id]?.streams.removeAll { $0 == stream }
+        self.proxies[id]?.inboundStreams.removeAll { $0 == stream }
+        if (proxy.isInboundOnly ? proxy.inboundStreams : proxy.streams) == [stream] {
             self.remove(id, because: nil)
-        } else {
+        } else if proxy.streams.contains(stream) {
             self.setGrant(nil, of: stream, at: id)
             self.setCaller(nil, of: stream, at: id)
         }
@@ -124,9 +138,11 @@ extension ProxyCore {
         return self.finish()
     }
 
-    private mutating func remove(_ id: String, because reason: XdsError?) {
+    mutating func remove(_ id: String, because reason: XdsError?) {
         guard let proxy = self.proxies.removeValue(forKey: id) else { return }
-        if let reason { self.direct(.end(streams: proxy.streams, reason)) }
+        if let reason, !proxy.streams.isEmpty { self.direct(.end(streams: proxy.streams, reason)) }
+        if !proxy.inboundStreams.isEmpty { self.direct(.end(streams: proxy.inboundStreams, .changed(id))) }
+        if proxy.isInboundOnly { self.encoded[proxy.registration.service] = nil }
         self.updateNeeds(of: id)
         self.clear(.registration(id))
         self.clear(.encoding(id))
@@ -165,7 +181,7 @@ extension ProxyCore {
 }
 
 extension ProxyRegistration {
-    fileprivate func hasIdentity(of other: ProxyRegistration) -> Bool {
+    func hasIdentity(of other: ProxyRegistration) -> Bool {
         self.service == other.service && self.kind == other.kind
     }
 }

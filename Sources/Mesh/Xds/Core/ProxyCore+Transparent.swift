@@ -50,7 +50,21 @@ extension ProxyCore {
 
     private func places(of service: String, _ visibility: CatalogVisibility) -> TransparentConnections.Places {
         var places = TransparentConnections.Places()
-        for name in MeshDirectory.names(of: service, in: self.catalog.directory) {
+        let names = MeshDirectory.names(of: service, in: self.catalog.directory)
+        if !self.gateways(to: service).isEmpty {
+            let rows: [ServiceHealth] = names.flatMap { self.catalog.services[$0]?.all ?? [] }
+            let sidecars: [String: [ServiceHealth]] = Dictionary(
+                grouping: rows.filter { $0.service.proxiedService != nil }, by: \.node.name)
+            let outside: [ServiceHealth] = rows.filter { row in
+                // A sidecar that names no instance may be that of any on its node.
+                row.service.destination == nil
+                    && !sidecars[row.node.name, default: []].contains {
+                        ["", row.service.id].contains($0.service.proxiedInstance ?? "")
+                    }
+            }
+            places.outside = TransparentConnections.Places(outside).instances
+        }
+        for name in names {
             guard let found = self.catalog.services[name] else { continue }
             let known =
                 visibility.isLimited ? TransparentConnections.Places(found.all.filter(visibility.shows)) : found.places
@@ -84,6 +98,7 @@ extension TransparentConnections.Places {
             let service = instance.service
             // The rows contain canonical JSON, so this finds the setting without parsing it.
             if service.proxyJSON.contains(Self.directly) { self.isDialedDirectly = true }
+            if service.kind == ServiceInstance.sidecarKind { self.sidecars += 1 }
             let address = service.address.isEmpty ? instance.node.address : service.address
             guard service.kind.isEmpty, service.port > 0 else { continue }
             if IPAddress(address) == nil, isHostName(address) {

@@ -34,6 +34,8 @@ public struct ProxyCore: Sendable {
     var queryResults: [QueryCall: QueryResult] = [:]
     var gates: GateHistory
     /// By proxy.
+    var admissions: [String: Admission] = [:]
+    /// By proxy.
     var chains: [String: HeldChains] = [:]
     var checks: Checks = .init()
     var problems = Problems()
@@ -75,6 +77,10 @@ public struct ProxyCore: Sendable {
     struct Proxy {
         var registration: ProxyRegistration
         var streams: [UInt64] = []
+        /// The streams that get only what checks inbound calls: see `Admission`.
+        var inboundStreams: [UInt64] = []
+        /// True if it was made for such a stream. It then never has others.
+        var isInboundOnly: Bool = false
         /// The encoded snapshot.
         var parts: EncodedParts?
         var snapshot: ProxySnapshot? { self.parts?.snapshot }
@@ -104,9 +110,12 @@ public struct ProxyCore: Sendable {
         var wantedKeys: [TokenProvider.Keys] = []
 
         var needs: [Need] {
-            var sources: [ProxySource] = [.leaf(self.registration.service), .directory]
+            var sources: [ProxySource] = [.directory]
+            if !self.isInboundOnly {
+                sources = [.leaf(self.registration.service)] + sources
+                sources += (self.snapshot?.represented ?? []).sorted().map(ProxySource.leaf)
+            }
             if self.needsOverview { sources.append(.overview) }
-            sources += (self.snapshot?.represented ?? []).sorted().map(ProxySource.leaf)
             sources += ((self.snapshot?.followedKeys ?? []) + self.wantedKeys).map(ProxySource.tokenKeys)
             sources += self.queries.map(ProxySource.query)
             var needs: [Need] = sources.map(Need.source) + self.clusters.keys.sorted().map(Need.cluster)
@@ -141,6 +150,9 @@ public struct ProxyCore: Sendable {
         for id in self.work.unsent.sorted() {
             guard let proxy = self.proxies[id], let resources = proxy.resources else { continue }
             if !proxy.streams.isEmpty { self.direct(.send(resources, streams: proxy.streams)) }
+            if !proxy.inboundStreams.isEmpty {
+                self.direct(.send(resources.inbound(of: proxy.registration), streams: proxy.inboundStreams))
+            }
         }
         if self.work.isUnsaved { self.direct(.save) }
         defer { self.work = Work() }

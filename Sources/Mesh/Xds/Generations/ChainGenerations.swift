@@ -1,3 +1,4 @@
+import EnvoyMessages
 import EnvoyProtocol
 import FoundationEssentials
 import SwiftProtobuf
@@ -18,8 +19,11 @@ public struct ChainGenerations: Sendable, Equatable, Codable {
         var extensions: [String]
         /// The name of its `DrainFilter`. Nil if it reads no requests.
         var drainFilter: String?
-        /// A listener with only this chain. Protobuf adds it to the chains of the listener before these bytes.
+        /// A listener with only this chain. Protobuf adds it to the chains of the listener before these bytes. Empty once the chain
+        /// has left the listener because of a deny.
         var bytes: Data
+        /// The mark of its `ConnectionGate`. Nil unless it checks the requests of the mesh.
+        var mark: String?
         /// Nil unless it is only for trusted proxies.
         var trust: Trust?
     }
@@ -46,11 +50,15 @@ public struct ChainGenerations: Sendable, Equatable, Codable {
         let names: Set<String> = Set(self.current.map(\.name))
         let replaced: [Chain] = (held.current + held.earlier).filter { !names.contains($0.name) }
         var kept: [Chain] = []
-        for (chain, successor) in self.successors(of: replaced) where chain.spares(following: successor) != nil {
+        for (var chain, successor) in self.successors(of: replaced) where chain.spares(following: successor) != nil {
             let lacking: Set<String> = successor.demands.subtracting(chain.demands).subtracting(successor.extensions)
-            if lacking.allSatisfy({ DrainFilter.statements(meeting: $0) != nil }) { kept.append(chain) }
+            guard lacking.allSatisfy({ DrainFilter.statements(meeting: $0) != nil }) else { continue }
+            // After a deny, the chain's streams must end. It still checks each new request, so it need not refuse any meanwhile.
+            if let mark = chain.mark, mark != successor.mark { chain.bytes = Data() }
+            chain.mark = successor.mark
+            kept.append(chain)
         }
-        self.earlier = Array(kept.prefix(self.maxEarlier))
+        self.earlier = Array((kept.filter { !$0.bytes.isEmpty } + kept.filter(\.bytes.isEmpty)).prefix(self.maxEarlier))
     }
 
     /// Pairs each chain with the current one that would get its connections, if there is one.
@@ -132,8 +140,10 @@ extension ChainGenerations {
     fileprivate mutating func add(_ written: EnvoyFilterChain, sources: String) throws -> EnvoyFilterChain {
         var chain: EnvoyFilterChain = written
         chain.clearFilterChainMatch()
+        let marked: Range<String.Index>? = written.name.ranges(of: MeshName.markSeparator).last
+        let name: String = marked.map { String(written.name[..<$0.lowerBound]) } ?? written.name
         var purpose: [String] = [
-            written.name, written.hasFilterChainMatch ? try written.filterChainMatch.shortHash : "",
+            name, written.hasFilterChainMatch ? try written.filterChainMatch.shortHash : "",
         ]
         var demands: [String] = try written.tlsDemands + written.filters.map(\.name).filter(restrictsAccess)
         var extensions: [String] = []
@@ -166,13 +176,14 @@ extension ChainGenerations {
         alone.filterChains = [chain]
         let match: EnvoyFilterChainMatch = written.filterChainMatch
         let trust: Trust = .init(
-            purpose: "\(written.name) \(match.serverNames) \(purpose.last ?? "")",
+            purpose: "\(name) \(match.serverNames) \(purpose.last ?? "")",
             ranges: Set(match.directSourcePrefixRanges.map { "\($0.addressPrefix)/\($0.prefixLen.value)" }))
         self.current.append(
             Chain(
                 name: chain.name, purpose: label, demands: Set(demands), extensions: extensions,
                 drainFilter: drainFilter,
-                bytes: try alone.serializedBytes(), trust: trust.ranges.isEmpty ? nil : trust))
+                bytes: try alone.serializedBytes(), mark: marked.map { String(written.name[$0.upperBound...]) },
+                trust: trust.ranges.isEmpty ? nil : trust))
         return chain
     }
 }

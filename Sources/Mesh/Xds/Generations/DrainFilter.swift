@@ -1,5 +1,5 @@
+import EnvoyMessages
 import EnvoyProtocol
-import MeshPolicy
 import SwiftProtobuf
 
 /// Moves HTTP clients off an earlier filter chain, whose pooled connections would keep their settings for ever.
@@ -17,11 +17,6 @@ enum DrainFilter {
     /// "Misdirected Request": a client may repeat any request on another connection (RFC 9110 §15.5.20). A 5xx status would make
     /// callers eject the instance.
     private static let refusalStatus: UInt32 = 421
-    /// Proxies retry by this header. A service may send that status after it has done the work.
-    ///
-    /// Every route removes the header from responses. Envoy adds the headers of the refusal after that. A proxy that only passes bytes
-    /// can't remove it, so its value is the identity of the refused caller. No other caller retries.
-    static let refusalHeader: String = "x-serai-outdated-connection"
 
     /// gRPC has no code for that status, and takes 503 as `UNAVAILABLE`.
     fileprivate static let refusal: String = """
@@ -29,7 +24,7 @@ enum DrainFilter {
         local status = kind:find("^application/grpc") and "503" or "\(Self.refusalStatus)"
         local tls = stream:downstreamSslConnection()
         local caller = tls and tls:uriSanPeerCertificate()[1]
-        local headers = {[":status"] = status, ["\(Self.refusalHeader)"] = caller}
+        local headers = {[":status"] = status, ["\(RetryHint.header)"] = caller}
         request:respond(headers, "the proxy's settings have changed: use a new connection")
         """
 
@@ -73,46 +68,6 @@ enum DrainFilter {
         var settings: EnvoyHttpConnectionManager = manager
         (settings.statPrefix, settings.routeSpecifier) = (scope.joined(separator: " "), nil)
         return try EnvoyHttpFilter(spare: Self.prefix + settings.shortHash, EnvoyLua())
-    }
-}
-
-extension EnvoyRouteConfiguration {
-    /// Repeats the requests that the next proxy's `DrainFilter` has refused. Only for routes that lead into the mesh.
-    mutating func retryRefusals(of caller: ServiceIdentity) {
-        let refusals: [EnvoyHeaderMatcher] = caller.uris.map { uri in
-            var header = EnvoyHeaderMatcher()
-            header.name = DrainFilter.refusalHeader
-            header.stringMatch = .exact(uri, ignoringCase: true)
-            return header
-        }
-        for host in self.virtualHosts.indices {
-            for place in self.virtualHosts[host].routes.indices
-            where self.virtualHosts[host].routes[place].route.hasRetryPolicy {
-                self.virtualHosts[host].routes[place].route.retryPolicy.retryOn += ",retriable-headers"
-                self.virtualHosts[host].routes[place].route.retryPolicy.retriableHeaders = refusals
-            }
-        }
-    }
-}
-
-extension AdsResponse {
-    /// For an Envoy that can't drain on demand. It asks each HTTP client to reconnect after 30 s, in the same gentle way.
-    func withAgeLimit() throws -> AdsResponse {
-        guard self.type == .listener else { return self }
-        var response: AdsResponse = self
-        for (place, message) in self.messages.enumerated() {
-            var listener = try EnvoyListener(serializedBytes: message.resource.value)
-            for chain in listener.filterChains.indices {
-                try listener.filterChains[chain].changeLast(EnvoyHttpConnectionManager.self) { manager in
-                    manager.commonHTTPProtocolOptions.maxConnectionDuration = Google_Protobuf_Duration(seconds: 30)
-                    manager.http1SafeMaxConnectionDuration = true
-                }
-            }
-            // The listener has its earlier chains now.
-            response.resources[place].generations = nil
-            response.resources[place].message.resource = try Google_Protobuf_Any(encoding: listener)
-        }
-        return response
     }
 }
 

@@ -1,3 +1,4 @@
+import EnvoyMessages
 import EnvoyProtocol
 import MeshPolicy
 import SwiftProtobuf
@@ -53,20 +54,40 @@ extension ProxySnapshot {
             host.domains = [settings.name]
             host.requestBodyBufferLimit = Google_Protobuf_UInt64Value(ProxyDefaults.body)
             host.routes = self.redirectsToHTTPS(host.domains)
-            for written in settings.routes + settings.inherited {
-                let route = self.route(written)
+            let all: [APIGateway.Route] = settings.routes + settings.inherited
+            let routes: [UpstreamRouting.Route] = all.map { self.route($0) }
+            if !all.allSatisfy(\.match.takesAllPaths) { host.routes.append(EnvoyRoute(refusing: .hiddenDots)) }
+            for (written, (route, rivals)) in zip(all, zip(routes, Self.laterTokens(all, routes))) {
                 clusters.formUnion(route.legs.map(\.cluster))
                 var messages = try route.messages(crossing)
                 if let token = written.token {
                     let settings = try self.tokenSettings(token, route: name)
                     for place in messages.indices { messages[place].typedPerFilterConfig = settings }
                 }
+                // The service may read a path as one of another rule, which demands another token.
+                if rivals.contains(where: { $0 != nil }), let unclear = route.match.withUnclearSlashes {
+                    host.routes.append(EnvoyRoute(refusing: unclear))
+                }
                 host.routes += messages
+                if written.token != nil, !rivals.isEmpty, route.prefixRewrite.isEmpty, !route.match.takesAllPaths {
+                    host.routes.append(EnvoyRoute(refusing: route.match.inAnySpelling))
+                }
             }
             return host
         }
         route.retryRefusals(of: self.identity)
         return (route, clusters.sorted())
+    }
+
+    /// For each route, the other tokens with which later routes lead to one of its clusters. Nil stands for no token.
+    private static func laterTokens(_ all: [APIGateway.Route], _ routes: [UpstreamRouting.Route]) -> [Set<
+        TokenRequirement?
+    >] {
+        var byCluster: [String: Set<TokenRequirement?>] = [:]
+        return zip(all, routes).reversed().map { (written, route) -> Set<TokenRequirement?> in
+            defer { for leg in route.legs { byCluster[leg.cluster, default: []].insert(written.token) } }
+            return Set(route.legs.flatMap { byCluster[$0.cluster] ?? [] }).subtracting([written.token])
+        }.reversed()
     }
 
     private var clustersWithFailover: Set<String> {
@@ -107,6 +128,14 @@ extension ProxySnapshot {
             rule.action.requestTimeout ?? longest(inner.map(\.requestTimeout), ProxyDefaults.requestTimeout)
         route.idleTimeout = rule.action.idleTimeout ?? longest(inner.map(\.idleTimeout), ProxyDefaults.idleTimeout)
         return route
+    }
+}
+
+extension EnvoyRoute {
+    fileprivate init(refusing match: RouteMatch) {
+        self.init()
+        self.match.add(match)
+        self.directResponse.status = 403
     }
 }
 

@@ -1,3 +1,4 @@
+import EnvoyMessages
 import EnvoyProtocol
 import JSON
 import MeshPolicy
@@ -97,11 +98,8 @@ extension EnvoyCluster {
         }
         if self.outlierDetection.hasMaxEjectionPercent { return }
         self.outlierDetection.maxEjectionPercent.value =
-            if settings.hasFailover {
-                settings.ejectedPercent ?? ProxyDefaults.ejectedPercentWithFailover
-            } else {
-                ejectsZones ? 100 : ProxyDefaults.ejectedPercent
-            }
+            settings.hasFailover
+            ? settings.ejectedPercent ?? ProxyDefaults.ejectedPercentWithFailover : ProxyDefaults.ejectedPercent
     }
 
     /// Envoy refuses rings of more than 8 million places, and comparing fewer than two instances.

@@ -1,4 +1,5 @@
 import Cryptography
+import EnvoyMessages
 import EnvoyProtocol
 import FoundationEssentials
 import SwiftProtobuf
@@ -112,19 +113,6 @@ public struct ResourceSet: Sendable {
 
     public mutating func insert(_ type: ResourceType, _ resource: EncodedResource) {
         self[type][resource.name] = resource
-    }
-}
-
-// MARK: - Helpers for all messages
-
-extension Google_Protobuf_Any {
-    /// Encodes map entries in order, so that equal messages have equal bytes.
-    init(encoding message: some Message) throws {
-        var options = BinaryEncodingOptions()
-        options.useDeterministicOrdering = true
-        self.init()
-        self.typeURL = "type.googleapis.com/" + type(of: message).protoMessageName
-        self.value = try message.serializedBytes(options: options)
     }
 }
 

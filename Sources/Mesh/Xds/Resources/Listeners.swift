@@ -1,3 +1,4 @@
+import EnvoyMessages
 import EnvoyProtocol
 import JSON
 import LocalAgent
@@ -9,7 +10,7 @@ extension ProxySnapshot {
     // MARK: - From the mesh to the service
 
     /// The listener for other proxies of the mesh. Rules for requests are in its route configuration. Envoy reads that
-    /// for each request, even on open connections. Rules for connections are behind a `ConnectionGate`.
+    /// for each request, even on open connections. A `ConnectionGate` ends what has begun under other rules.
     func addInbound(_ rules: DestinationRules, to set: inout ResourceSet) throws {
         let spoken = self.spokenProtocol
         set.insert(
@@ -27,7 +28,7 @@ extension ProxySnapshot {
         let chain: EnvoyFilterChain = try self.inboundChain(rules, for: nil, &set)
         listener.filterChains = [chain]
         for export in self.exports {
-            listener.filterChains.append(try self.inboundChain(export.rules, for: export, &set))
+            listener.filterChains.append(try self.inboundChain(rules, for: export, &set))
         }
         if self.readsServerNames || !self.exports.isEmpty || !self.registration.localPorts.isEmpty {
             listener.listenerFilters.append(try .serverNames())
@@ -41,24 +42,19 @@ extension ProxySnapshot {
     private func inboundChain(_ rules: DestinationRules, for export: Export?, _ set: inout ResourceSet) throws
         -> EnvoyFilterChain
     {
-        var chain = EnvoyFilterChain()
-        if let export {
-            chain.name = export.serverName
-            chain.filterChainMatch.serverNames = [export.serverName]
-        }
-        chain.transportSocket = try EnvoyTransportSocket(
-            EnvoyDownstreamTlsContext(
-                fromMesh: self.settings.mesh.incomingTLS, protocol: self.spokenProtocol, peer: export?.peer))
+        var chain: EnvoyFilterChain = try self.meshChain(
+            named: export?.serverName ?? "", to: self.identity.service, rules, for: export, self.spokenProtocol, &set)
+        if let export { chain.filterChainMatch.serverNames = [export.serverName] }
         chain.transportSocketConnectTimeout = Google_Protobuf_Duration(
             max(
                 self.config("handshake_timeout_ms")?.milliseconds ?? ProxyDefaults.handshakeTimeout,
                 .milliseconds(1)))
-        chain.filters = try self.connectionLimit
+        chain.filters += try self.connectionLimit
         guard self.spokenProtocol.isHTTP else {
-            chain.filters.insert(try self.gate(of: self.identity.service, rules, for: export, &set), at: 0)
             chain.filters.append(try self.connections(MeshName.publicListener, to: MeshName.localApp))
             return chain
         }
+        let rules: DestinationRules = export?.rules ?? rules
         let route: String = export.map { MeshName.peerRoutePrefix + $0.peer.name } ?? MeshName.publicListener
         let filters: [EnvoyHttpFilter] = try [self.tokenFilter(rules, route: route, &set), .closed(), .rateLimits()]
         chain.filters.append(
@@ -229,6 +225,8 @@ extension ProxySnapshot {
         var upgrade = EnvoyHttpConnectionManager.UpgradeConfig()
         upgrade.upgradeType = "websocket"
         manager.upgradeConfigs = [upgrade]
+        // The service decides whether it wants an upload.
+        manager.proxy100Continue = true
         // nginx passes requests on with HTTP/1.0. Apache's HttpClient offers TLS with each plain GET, and Envoy would answer 403.
         manager.httpProtocolOptions.acceptHTTP10 = true
         manager.httpProtocolOptions.defaultHostForHTTP10 = "localhost"
@@ -295,7 +293,7 @@ extension EnvoyFilter {
 }
 
 extension EnvoyHttpConnectionManager {
-    /// Normalizes paths. Otherwise another spelling (`/v1/../secret`) could bypass the rules.
+    /// Resolves dot segments. Otherwise another spelling (`/v1/../secret`) could bypass the rules.
     mutating func normalize(_ normalization: RequestNormalization) {
         self.normalizePath = Google_Protobuf_BoolValue(true)
         self.mergeSlashes = normalization.mergesSlashes
@@ -317,6 +315,7 @@ extension EnvoyHttpConnectionManager {
     /// Tells the service whose certificate the client presented.
     fileprivate mutating func inbound(_ proxy: ProxySnapshot, isFromPeer: Bool) {
         self.normalize(proxy.settings.mesh.normalization)
+        self.localReplyConfig.mappers = RetryHint.mappers
         if proxy.settings.mesh.sanitizesForwardedClientCertificate {
             self.forwardClientCertDetails = .sanitize
             return

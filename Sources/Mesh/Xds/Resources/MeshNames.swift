@@ -1,4 +1,5 @@
 import Cryptography
+import EnvoyMetrics
 import MeshAddresses
 import MeshPolicy
 import Units
@@ -11,7 +12,11 @@ enum MeshName {
     static let roots = "connect-root"
 
     /// - Parameter peer: nil for our own mesh.
-    static func roots(of peer: PeerBundle?) -> String { peer.map { "peer-root/\($0.name)/\($0.id)" } ?? self.roots }
+    static func roots(of peer: PeerBundle?) -> String {
+        peer.map { "\(self.peerRootsPrefix)\($0.name)/\($0.id)" } ?? self.roots
+    }
+
+    static let peerRootsPrefix: String = "peer-root/"
 
     /// Begins the name of a sidecar's route configuration for one peer's callers.
     static let peerRoutePrefix: String = "public_listener~"
@@ -82,10 +87,16 @@ enum MeshName {
     static let closed = "closed"
 
     /// The filter chain for callers without a certificate.
-    static let permissive: String = "permissive_public_listener"
+    static let permissive: String = MetricsMessage.plainChain
 
     /// Begins the name of the filter behind a `ConnectionGate`.
     static let gatePrefix: String = "intentions:"
+
+    /// Begins the name of the secret that lists who may complete a TLS handshake with a TCP service.
+    static let callersPrefix: String = "callers:"
+
+    /// In the name of a filter chain for requests, this stands before the mark of its `ConnectionGate`.
+    static let markSeparator: String = " mark="
 
     /// The filter that checks the tokens for a route configuration.
     static func tokens(route: String) -> String { "tokens:\(route)" }

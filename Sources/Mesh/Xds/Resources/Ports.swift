@@ -18,16 +18,11 @@ extension ProxySnapshot {
             set.insert(
                 .cluster, try EncodedResource(cluster, try self.localCluster(cluster, port: port.port, protocol: .tcp)))
             clusters.append(cluster)
-            var chain = EnvoyFilterChain()
-            chain.name = port.name
+            var chain: EnvoyFilterChain = try self.meshChain(
+                named: port.name, to: self.identity.service, rules, for: nil, .tcp, &set)
             chain.filterChainMatch.serverNames = [MeshName.serverName(self.identity, port: port.name)]
-            chain.transportSocket = try EnvoyTransportSocket(
-                EnvoyDownstreamTlsContext(fromMesh: self.settings.mesh.incomingTLS, protocol: .tcp))
             chain.transportSocketConnectTimeout = normal.transportSocketConnectTimeout
-            let gate: EnvoyFilter = try self.gate(of: self.identity.service, rules, &set)
-            chain.filters =
-                [gate] + (try self.connectionLimit)
-                + [try self.connections(MeshName.publicListener, to: cluster)]
+            chain.filters += try self.connectionLimit + [self.connections(MeshName.publicListener, to: cluster)]
             listener.filterChains.append(chain)
         }
         // A port that is gone must not lead to the default port.

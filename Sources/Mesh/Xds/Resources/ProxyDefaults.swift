@@ -1,3 +1,4 @@
+import EnvoyMessages
 import EnvoyProtocol
 import MeshPolicy
 import SwiftProtobuf
@@ -42,8 +43,9 @@ enum ProxyDefaults {
     /// After this many attempts at one target, a retry goes to the next one. So a request succeeds even if all instances
     /// have died, but the catalog does not know it yet. Without this, all retries would stay with the first target.
     static let attemptsPerTarget: Int32 = 2
-    /// Failing instances are ejected up to this share of all: one of two, and never the only one.
-    static let ejectedPercent: UInt32 = 50
+    /// All failing instances are ejected. With a lower share, a failing one would stay in use while another one has recovered, but is
+    /// still ejected. Once all are ejected, all get calls again: see `panicPercent`.
+    static let ejectedPercent: UInt32 = 100
     /// A first ejection is short, because the instance may have recovered when the others fail. Envoy multiplies the time by
     /// the number of ejections in a row.
     static let ejectionTime: Nanoseconds = .seconds(10)

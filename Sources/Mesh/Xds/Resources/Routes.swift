@@ -1,3 +1,4 @@
+import EnvoyMessages
 import EnvoyProtocol
 import MeshPolicy
 import SwiftProtobuf
@@ -45,7 +46,7 @@ extension EnvoyRoute {
     private init(to cluster: String, timeout: Nanoseconds, idle: Nanoseconds) throws {
         self.init()
         self.match.prefix = "/"
-        self.responseHeadersToRemove = [DrainFilter.refusalHeader]
+        self.responseHeadersToRemove = [RetryHint.header]
         self.route.cluster = cluster
         self.route.timeout = Google_Protobuf_Duration(timeout)
         self.route.idleTimeout = Google_Protobuf_Duration(idle)

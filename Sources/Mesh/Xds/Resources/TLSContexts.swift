@@ -1,5 +1,7 @@
+import EnvoyMessages
 import EnvoyProtocol
 import MeshPolicy
+import NIOCore
 import SwiftProtobuf
 import Units
 
@@ -75,11 +77,12 @@ extension EnvoyUpstreamTlsContext {
         self.commonTlsContext.tlsParams = EnvoyTlsParameters(settings)
         var validation = EnvoyCertificateValidationContext()
         validation.trustedCa.filename = service.tls.caFile
-        if !service.serverName.isEmpty {
+        validation.matchTypedSubjectAltNames = service.certifiedNames.map { text in
             var name = EnvoySubjectAltNameMatcher()
-            name.sanType = IPAddress(service.serverName) == nil ? .dns : .ipAddress
-            name.matcher = .exact(service.serverName)
-            validation.matchTypedSubjectAltNames = [name]
+            name.sanType = IPAddress(text) == nil ? .dns : .ipAddress
+            // Envoy compares the usual spelling of an address.
+            name.matcher = .exact((try? SocketAddress(ipAddress: text, port: 0))?.ipAddress ?? text)
+            return name
         }
         self.commonTlsContext.validationContext = validation
         if !service.tls.certFile.isEmpty {
@@ -92,14 +95,13 @@ extension EnvoyUpstreamTlsContext {
 }
 
 extension EnvoyDownstreamTlsContext {
-    /// Clients from the mesh must present a certificate of the mesh, or else of that one peer.
-    /// - Parameter leaf: the name of the secret with the certificate that clients see.
-    init(
-        fromMesh settings: TLSParameters, protocol: ServiceProtocol, leaf: String = MeshName.leaf,
-        peer: PeerBundle? = nil
-    ) {
+    /// Clients from the mesh must present a certificate.
+    /// - Parameters:
+    ///   - leaf: the name of the secret with the certificate that clients see.
+    ///   - roots: the name of the secret that says which certificates are accepted.
+    init(fromMesh settings: TLSParameters, protocol: ServiceProtocol, leaf: String, roots: String) {
         self.init(settings, `protocol`, leaves: [EnvoySdsSecretConfig(leaf)])
-        self.commonTlsContext.validationContextSdsSecretConfig = EnvoySdsSecretConfig(MeshName.roots(of: peer))
+        self.commonTlsContext.validationContextSdsSecretConfig = EnvoySdsSecretConfig(roots)
         self.requireClientCertificate = Google_Protobuf_BoolValue(true)
     }
 

@@ -1,3 +1,4 @@
+import EnvoyMessages
 import EnvoyProtocol
 import LocalAgent
 import MeshPolicy
@@ -52,20 +53,14 @@ extension ProxySnapshot {
         let (name, cluster) = (export?.serverName ?? service.cluster.serverName, service.cluster.name)
         let rules: DestinationRules = export?.rules ?? service.rules
         let spoken = service.cluster.protocol
-        var chain = EnvoyFilterChain()
-        chain.name = name
+        var chain: EnvoyFilterChain = try self.meshChain(
+            named: name, to: service.identity.service, rules, for: export, spoken,
+            leaf: MeshName.leaf(of: service.identity.service), &set)
         chain.filterChainMatch.serverNames = [name]
-        chain.transportSocket = try EnvoyTransportSocket(
-            EnvoyDownstreamTlsContext(
-                fromMesh: self.settings.mesh.incomingTLS, protocol: spoken,
-                leaf: MeshName.leaf(of: service.identity.service), peer: export?.peer))
         chain.transportSocketConnectTimeout = Google_Protobuf_Duration(ProxyDefaults.handshakeTimeout)
         let statistics = MeshName.upstreamStatistics(service.identity)
         guard spoken.isHTTP else {
-            chain.filters = [
-                try self.gate(of: service.identity.service, rules, for: export, &set),
-                try self.connections(statistics, to: cluster),
-            ]
+            chain.filters.append(try self.connections(statistics, to: cluster))
             return chain
         }
         let tokens: EnvoyHttpFilter = try self.tokenFilter(rules, route: name, &set)

@@ -1,3 +1,4 @@
+import EnvoyMessages
 import EnvoyProtocol
 import MeshPolicy
 import SwiftProtobuf
@@ -83,26 +84,6 @@ extension TokenProvider {
     fileprivate var claimsStep: String { self.payloadHeader.isEmpty ? self.name : "\(self.name) CLAIMS" }
 
     fileprivate static func isStep(_ name: String) -> Bool { name != name.asciiLowercased }
-}
-
-extension EnvoyHttpFilter {
-    static let tokenName = "envoy.filters.http.jwt_authn"
-}
-
-extension EnvoyMetadataMatcher {
-    /// Tests the content of a valid token. An empty path stands for the token itself.
-    init(token provider: String, _ path: [String], _ value: EnvoyValueMatcher) {
-        self.init()
-        self.filter = EnvoyHttpFilter.tokenName
-        self.path = ([Self.payload(provider)] + path).map { key in
-            var segment = PathSegment()
-            segment.key = key
-            return segment
-        }
-        self.value = value
-    }
-
-    fileprivate static func payload(_ provider: String) -> String { "jwt_payload_\(provider)" }
 }
 
 extension EnvoyJwtAuthentication {

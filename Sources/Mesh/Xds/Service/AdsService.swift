@@ -123,7 +123,7 @@ final class AdsService: Sendable {
                 case .message(let bytes):
                     let message = try stream.variant.request(bytes)
                     client = client ?? message.proxy
-                    if let error = await self.identify(message.proxy, stream) { return error }
+                    if let error = await self.identify(message, stream) { return error }
                     if let request = message.request { try await self.handle(.request(request), stream) }
                 }
             } catch let error as XdsError {
@@ -135,7 +135,8 @@ final class AdsService: Sendable {
         }
     }
 
-    private func identify(_ proxy: ProxyNode?, _ stream: AdsStream) async -> XdsError? {
+    private func identify(_ message: AdsMessage, _ stream: AdsStream) async -> XdsError? {
+        let proxy: ProxyNode? = message.proxy
         if let known = stream.proxy {
             let isSame = proxy.map { $0.id == known.id || $0.id.isEmpty } ?? true
             return isSame ? nil : .badRequest("the stream of \"\(known.id)\" can't be used for another proxy")
@@ -146,7 +147,11 @@ final class AdsService: Sendable {
         do throws(XdsError) {
             try await self.configurations.open(stream, for: proxy.id)
         } catch {
-            return error
+            // An Envoy without a configuration has no calls to check.
+            guard message.request?.versions.isEmpty == false,
+                let reason = await self.configurations.openInbound(stream, for: proxy.id, after: error)
+            else { return error }
+            self.report(reason, of: proxy)
         }
         stream.proxy = proxy
         self.state.withLock { $0.refused.accepted(proxy.id) }

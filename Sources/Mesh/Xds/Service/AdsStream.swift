@@ -15,6 +15,8 @@ final class AdsStream: Sendable {
     private struct State {
         var session: AdsSession
         var proxy: ProxyNode?
+        /// Why the client gets only what checks inbound calls. Nil if it gets all.
+        var restriction: XdsError?
         var lastAnswer: UInt64?
         /// The response with filters that is in flight.
         var filters: (nonce: String, since: ContinuousClock.Instant)?
@@ -45,12 +47,15 @@ final class AdsStream: Sendable {
     var heldChains: HeldChains { self.state.withLock { $0.session.heldChains } }
 
     /// Call this before the first `step`.
-    func resume(_ chains: HeldChains, _ doubts: AdsSession.Doubts) {
+    func resume(_ chains: HeldChains, _ doubts: AdsSession.Doubts, restriction: XdsError?) {
         self.state.withLock { state in
+            (state.restriction, state.session.isPartial) = (restriction, restriction != nil)
             state.session.chainsOfLastStream = chains
             state.session.doubtsOfLastStream = doubts
         }
     }
+
+    var restriction: XdsError? { self.state.withLock { $0.restriction } }
 
     var doubts: AdsSession.Doubts { self.state.withLock { $0.session.doubts } }
 
@@ -90,11 +95,15 @@ final class AdsStream: Sendable {
         }
     }
 
-    /// Nil until the client has identified itself.
+    /// Nil until the client has identified itself, and if it is deregistered.
     var status: ProxyStream? {
         let since = self.since
         return self.state.withLock { state in
-            guard let proxy = state.proxy else { return nil }
+            guard let proxy = state.proxy, state.restriction?.isNormal != true else { return nil }
+            if let reason = state.restriction {
+                let note: String = "\(reason). It gets new intentions, but no instances or certificates"
+                return ProxyStream(refused: proxy.id, envoyVersion: proxy.version, since: since, reason: note)
+            }
             var status = ProxyStream(
                 proxyID: proxy.id, envoyVersion: proxy.version, isIncremental: state.session.variant == .incremental,
                 since: since, lastAnswer: state.lastAnswer, unreachable: state.session.emptyLists,

@@ -17,6 +17,8 @@ struct ProxyNode: Sendable, Equatable {
     var version = ""
     /// True if the `DrainFilter` has no effect on it, but it can limit the age of connections without losing a request.
     var needsAgeLimit: Bool = false
+    /// True if its idle timeout begins before a connection is open.
+    var idlesWhileConnecting: Bool = false
 
     init(id: String) { self.id = id }
 
@@ -25,6 +27,7 @@ struct ProxyNode: Sendable, Equatable {
         if case .userAgentBuildVersion(let build) = node.userAgentVersionType {
             self.version = "\(build.version.majorNumber).\(build.version.minorNumber).\(build.version.patch)"
             self.needsAgeLimit = build.version.majorNumber == 1 && (32...36).contains(build.version.minorNumber)
+            self.idlesWhileConnecting = build.version.majorNumber == 1 && build.version.minorNumber < 38
         }
     }
 }
@@ -52,7 +55,8 @@ extension AdsSession.Variant {
 
     func bytes(_ response: AdsResponse, for proxy: ProxyNode?) throws(XdsError) -> [UInt8] {
         do {
-            let response: AdsResponse = proxy?.needsAgeLimit == true ? try response.withAgeLimit() : response
+            var response: AdsResponse = proxy?.needsAgeLimit == true ? try response.withAgeLimit() : response
+            if proxy?.idlesWhileConnecting == true { response = try response.withAgeForIdleTime() }
             switch self {
             case .incremental: return try response.delta.serializedBytes()
             case .whole: return try response.whole.serializedBytes()

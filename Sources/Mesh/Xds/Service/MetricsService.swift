@@ -1,3 +1,4 @@
+import EnvoyMetrics
 import GRPC
 
 /// Envoy's metrics service. Each proxy reports its counters over one stream, and the agent counts who calls whom.

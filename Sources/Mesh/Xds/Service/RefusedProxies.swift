@@ -42,17 +42,22 @@ public struct RefusedProxies: Sendable {
     /// The proxies that still try, without the normal ends of streams.
     public func status(at now: UInt64) -> [ProxyStream] {
         self.refusals.filter { Self.isRecent($0.value, at: now) && !$0.value.error.isNormal }.map { id, refusal in
-            var stream = ProxyStream(
-                proxyID: id, envoyVersion: refusal.envoyVersion, isIncremental: false, since: refusal.first,
-                lastAnswer: nil, resources: [])
-            stream.isConnected = false
-            stream.problems = [.init(service: "", text: "the agent refuses this proxy: \(refusal.error)")]
-            return stream
+            ProxyStream(
+                refused: id, envoyVersion: refusal.envoyVersion, since: refusal.first, reason: "\(refusal.error)")
         }
     }
 
     private static func isRecent(_ refusal: Refusal, at now: UInt64) -> Bool {
         now < refusal.last + Self.memory.rawValue
+    }
+}
+
+extension ProxyStream {
+    init(refused id: String, envoyVersion: String, since: UInt64, reason: String) {
+        self.init(
+            proxyID: id, envoyVersion: envoyVersion, isIncremental: false, since: since, lastAnswer: nil, resources: [])
+        self.isConnected = false
+        self.problems = [.init(service: "", text: "the agent refuses this proxy: \(reason)")]
     }
 }
 

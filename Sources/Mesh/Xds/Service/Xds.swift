@@ -122,8 +122,10 @@ public final class Xds: Sendable {
         await self.server.stop(within: .seconds(2))
     }
 
-    /// The ids of the proxies that have a stream.
-    public var connected: Set<String> { Set(self.service.streams.compactMap { $0.proxy?.id }) }
+    /// The ids of the proxies that get their whole configuration.
+    public var connected: Set<String> {
+        Set(self.service.streams.filter { $0.restriction == nil }.compactMap { $0.proxy?.id })
+    }
 
     public var ledger: IntentionLedger { self.configurations.ledger }
 
@@ -136,7 +138,9 @@ public final class Xds: Sendable {
     public func status() async -> [ProxyStream] {
         let problems = await self.configurations.status()
         var streams = self.service.streams.compactMap(\.status)
-        for position in streams.indices { streams[position].problems += problems[streams[position].proxyID] ?? [] }
+        for position in streams.indices where streams[position].isConnected {
+            streams[position].problems += problems[streams[position].proxyID] ?? []
+        }
         streams += self.service.refused
         for (id, obstacle) in await self.configurations.arrivals.overdue {
             let position: Int = streams.firstIndex { $0.proxyID == id } ?? streams.count

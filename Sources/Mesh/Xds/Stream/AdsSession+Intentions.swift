@@ -16,7 +16,9 @@ extension AdsSession {
         var isBehind: Bool = lacks(.route, prefix) || lacks(.filter, MeshName.tokens(route: prefix))
         if !isBehind, resources[.filter].keys.contains(where: { $0.hasPrefix(MeshName.gatePrefix) }) {
             // A gate comes with its listener. Envoy uses an accepted listener only once it has all its filters.
-            isBehind = lacks(.listener, prefix) || lacks(.filter, MeshName.gatePrefix) || self[.filter].underway != nil
+            isBehind =
+                lacks(.listener, prefix) || lacks(.filter, MeshName.gatePrefix) || self[.filter].underway != nil
+                || lacks(.secret, MeshName.callersPrefix)
         }
         guard isBehind else { return nil }
         let isRejected: Bool = Self.usingClusters.contains { self[$0].refusals.keys.contains { $0.hasPrefix(prefix) } }

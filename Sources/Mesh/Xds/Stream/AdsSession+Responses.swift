@@ -95,7 +95,7 @@ extension AdsSession {
     /// True if the resource will still come: certificates, and the endpoints of an existing cluster. For all others,
     /// the client is told that the resource does not exist.
     private func isStillToCome(_ kind: ResourceType, _ name: String) -> Bool {
-        kind == .secret || kind == .endpoint && self.target?[.cluster][name] != nil
+        self.isPartial || kind == .secret || kind == .endpoint && self.target?[.cluster][name] != nil
     }
 
     /// True if the client has all clusters that the resource uses, and will still have them when the resource arrives.
@@ -127,7 +127,7 @@ extension AdsSession {
     /// Types that are requested by name need no removals. The client itself drops what none of its other resources use.
     private func removals(_ kind: ResourceType, _ wanted: [String: EncodedResource]) -> [String] {
         let type = self[kind]
-        guard type.wantsAll else { return [] }
+        guard type.wantsAll, !self.isPartial else { return [] }
         var gone = Set(type.held.keys.filter { wanted[$0] == nil } + type.doubts.keys.filter { wanted[$0] == nil })
         if kind == .listener { gone = gone.filter { !self.awaitsSuccessor($0, among: wanted) } }
         if gone.isEmpty || kind != .cluster { return gone.sorted() }

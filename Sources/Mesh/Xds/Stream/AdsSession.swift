@@ -38,6 +38,8 @@ public struct AdsSession: Sendable {
     }
 
     public let variant: Variant
+    /// True if the target is only a part of what the client has: see `Admission`. The client keeps the rest, and opens no other port.
+    public var isPartial: Bool = false
     var target: ResourceSet?
     var types = ResourceType.allCases.map { _ in Subscription() }
     var lastNonce: UInt64 = 0
@@ -88,6 +90,7 @@ public struct AdsSession: Sendable {
             }
         }
         guard var target = self.target else { return directives }
+        if self.isPartial { target[.listener] = target[.listener].filter { self[.listener].held[$0.key] != nil } }
         self.addReadinessFilter(to: &target)
         self.addGatesOfBlockedListeners(to: &target)
         for kind in ResourceType.allCases {

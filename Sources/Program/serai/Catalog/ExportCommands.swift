@@ -21,10 +21,6 @@ public struct ExportsEntry: Codable, Sendable {
 
     public init() {}
 
-    func exports(_ name: String) -> Bool {
-        (self.Services ?? []).contains { $0.Name == "*" || $0.Name.asciiLowercased == name.asciiLowercased }
-    }
-
     public func adding(_ name: String, for peers: [String]) -> ExportsEntry {
         var services: [Service] = self.Services ?? []
         let place: Int = services.firstIndex { $0.Name.asciiLowercased == name.asciiLowercased } ?? services.count
@@ -78,24 +74,12 @@ struct ServicesExport: AsyncParsableCommand {
             try reply.demandSuccess(failing: "Error reading config entry exported-services/default")
             entry = try reply.decoded(ExportsEntry.self)
         }
-        if !entry.exports(self.name), await self.mayHaveSidecars(client) {
-            Output.error(
-                "Warning: A sidecar that is older than the first peering closes its open connections at its first export"
-            )
-        }
         let written: AgentReply = try await client.demand(
             .PUT, "/v1/config", query: [("cas", "\(entry.ModifyIndex ?? 0)")],
             body: JSONText.body(entry.adding(self.name, for: peers)), failing: "Error writing config entry")
         guard try written.decoded(Bool.self) else { return false }
         written.showWarning()
         return true
-    }
-
-    private func mayHaveSidecars(_ client: APIClient) async -> Bool {
-        guard self.name != "*",
-            let reply = try? await client.send(.GET, "/v1/catalog/connect/" + PercentEncoding.of(self.name))
-        else { return true }
-        return reply.text.trimmed != "[]" || reply.headers["x-consul-results-filtered-by-acls"] == "true"
     }
 }
 

@@ -21,6 +21,7 @@ from .world import DENIED, INSTANCES, SIDECAR, TCP_PORTS, UPSTREAMS, Block, Call
 #: A way with this share is missed by so many calls once in 10^10 times.
 LARGE_SHARE, MOST_CALLS = 0.25, 80
 CLIENTS = 6
+OUTDATED = "use a new connection"
 
 
 class Difference(NamedTuple):
@@ -142,28 +143,28 @@ def empties_subset(before: Entries, after: Entries, service: str) -> bool:
     return any(model.healthy(before, service, name) and not model.healthy(after, service, name) for name in kept)
 
 
-def known_refusals(before: Entries, after: Entries, call: Call) -> set[int]:
-    """The statuses with which an allowed call may fail. Each needs a line in the manual."""
+def known_refusals(before: Entries, after: Entries, call: Call) -> dict[int, str]:
+    """The statuses with which an allowed call may fail, and the cause in their text. Each is in the manual."""
     # mesh-details.md: an open connection keeps its normalization.
     changes_mesh = entry(before, "mesh", "mesh") != entry(after, "mesh", "mesh")
-    known = {421} if changes_mesh and ("//" in call.path or "%2F" in call.path) else set()
+    known = {421: OUTDATED} if changes_mesh and ("//" in call.path or "%2F" in call.path) else {}
     # known-limitations.md: a connection to an upstream has room for two new guards.
     added = [one for one in outbound_guards(after) if one not in outbound_guards(before)]
     if call.source == SIDECAR and len(added) > 2:
-        known.add(421)
+        known[421] = OUTDATED
     # known-limitations.md: a terminating gateway can change a subset before its callers have left it.
     reached = {arrival.instance for one in model.possible(before, call) for arrival in one.arrivals}
     if "ext-1" in reached and empties_subset(before, after, "ext"):
-        known.add(503)
+        known[503] = "no healthy upstream"
     return known
 
 
-def broken_promise(call: Call, seen: Outcome, wanted: set[Outcome], known: set[int]) -> str:
+def broken_promise(call: Call, seen: Outcome, text: str, wanted: set[Outcome], known: dict[int, str]) -> str:
     counts = [len(one.arrivals) for one in wanted]
     if seen.arrivals and not max(counts):
         return "a denied request arrives"
     has_failed = not seen.arrivals or seen.status not in {one.status for one in wanted}
-    if min(counts) and has_failed and seen.status not in known:
+    if min(counts) and has_failed and not (seen.status in known and known[seen.status] in text):
         return f"an allowed request fails with {seen.status}"
     return "a POST arrives too often" if call.method == "POST" and len(seen.arrivals) > max(counts) else ""
 
@@ -188,7 +189,7 @@ def during_change(real: Deployment, after: Entries, calls: Sequence[Call]) -> Di
                         pool[call.port].http.close()
                     seen, text = real.send(call, pool[call.port])
                     # The first round only fills the pools.
-                    if round and (kind := broken_promise(call, seen, wanted[call], known[call])):
+                    if round and (kind := broken_promise(call, seen, text, wanted[call], known[call])):
                         details = describe(f"{seen} {text}", sorted(wanted[call]))
                         found.append(Difference(f"during a change, {kind}", call, details))
                     time.sleep(0.005)

@@ -21,6 +21,9 @@ SAMPLE_CALLS: list[Call] = [
     for query in ["", "q=1", "q=2", "q=z"]
     for role in ["", "admin", "guest", "dev", "ad", "gu", "min", "an", "adzmin", "z"]
 ]
+TAKING_ALL: list[Block] = [
+    {**path, "Methods": [], "Header": [], "QueryParam": []} for path in ({}, {"PathPrefix": "/"})
+]
 
 
 class Choice(NamedTuple):
@@ -142,7 +145,8 @@ def demand(listener: Block, rule: Block) -> Block:
     return dict(at(listener, "Override", "JWT") or at(rule, "Filters", "JWT") or at(listener, "Default", "JWT"))
 
 
-def choose(entries: Entries, call: Call) -> Choice | None:
+def candidates(entries: Entries, call: Call) -> list[Choice]:
+    """The rules for the host of a call, in the order in which they are tried."""
     host = host_of(call)
     fitting = [one for one in listeners(entries, call) if fnmatch.fnmatch(host, one.get("Hostname") or "*")]
     serving: list[tuple[str, Block, Block]] = []
@@ -157,6 +161,7 @@ def choose(entries: Entries, call: Call) -> Choice | None:
     # The Gateway API isolates listeners, so wider hosts count only at the narrowest one.
     named = (listener for own, listener, _ in serving if own == patterns[0])
     nearest = max(named, key=lambda one: narrowness(one.get("Hostname") or "*"), default=None)
+    found: list[Choice] = []
     for pattern in patterns:
         choices = [
             Choice(as_router(match), rule, demand(listener, rule))
@@ -165,6 +170,7 @@ def choose(entries: Entries, call: Call) -> Choice | None:
             for rule in at(route, "Rules")
             for match in rule.get("Matches") or [{}]
         ]
-        if found := next((one for one in ordered(choices) if matches(one.http, call)), None):
-            return found
-    return None
+        found += ordered(choices)
+        if pattern == patterns[0] and any(one.http in TAKING_ALL for one in found):
+            break
+    return found

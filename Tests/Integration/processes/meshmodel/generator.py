@@ -35,6 +35,11 @@ ODD_PATHS: list[str] = [
     "/v1/", "/v1beta", "/V1/Admin", "/v1/admin/", "/v1//admin", "/v1%2Fadmin", "/x/../admin", "/v1;x=1/admin",
     "/v2/admin/users",
 ]  # fmt: skip
+#: A service may read each of these as another path.
+EVASIVE_PATHS: list[str] = [
+    "//admin", "//x/admin", "/%2Fadmin", "/v1/..%2Fadmin", "/orders%2F..%2Fadmin/users", "/v1/admin%2Fusers",
+    "/admin//users", "/v1/a%2Fb/users",
+]  # fmt: skip
 PATH_TESTS: dict[str, list[str]] = {
     "Exact": PATHS,
     "Prefix": ["/", "/v1", "/v1/", "/v1/admin", "/admin", "/orders"],
@@ -62,6 +67,8 @@ def pruned(value: Any) -> Any:
 class Generator:
     def __init__(self, seed: int) -> None:
         self.dice = random.Random(seed)
+        # These choices leave the others of a seed as they are.
+        self.other_dice = random.Random(f"{seed} paths")
         # Each seed has its own mix. With every guard in every case, few requests would get far.
         self.tokens, self.extended, self.guarded, self.chained = (self.one(0, 0.4, 0.8) for _ in range(4))
         self.zeros: float = self.one(0, 0.1, 0.5)
@@ -387,6 +394,8 @@ class Generator:
             else:
                 query.insert(0, f"access_token={token}")
         path = self.maybe(0.2, *ODD_PATHS) or self.one(*PATHS)
+        if self.other_dice.random() < 0.15:
+            path = self.other_dice.choice(EVASIVE_PATHS)
         return Call(source, port, self.one(*METHODS), path, tuple(pruned(query)), tuple(pruned(headers).items()))
 
     def calls(self, entries: Entries, count: int) -> list[Call]:

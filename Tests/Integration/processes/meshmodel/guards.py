@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from .matching import matches, path_matches, readings, text_matches, value_matches
+from .matching import hides_dots, is_unclear, matches, path_matches, readings, text_matches, value_matches
 from .world import DEAD_PORT, DENIED, FORBIDDEN_WORD, GATEWAY, INGRESS, TOKENS, Block, Call, Entries, at, entry
 
 #: The claims of the valid tokens of a request, by provider.
@@ -95,6 +95,7 @@ def applies(http: Block, denies: bool, call: Call) -> bool:
 
     return (
         any(path_matches(http, path) for path in (readings(http, call.path) if denies else [call.path]))
+        and (denies or not is_unclear(http, call.path))
         and matches({"Methods": http.get("Methods")}, call)
         and all(map(header_fits, at(http, "Header")))
     )
@@ -113,6 +114,8 @@ def allows(entries: Entries, service: str, call: Call, claims: Claims) -> bool:
     if not satisfies(claims, at(entry(entries, "service-intentions", service), "JWT")):
         return False
     deciding = intention(entries, call.source, service)
+    if at(deciding, "Permissions") and hides_dots(call.path):
+        return False
     for permission in at(deciding, "Permissions"):
         # Without its token, an `allow` is a `deny`: Consul asks no later permission.
         denies = permission["Action"] == "deny" or not satisfies(claims, at(permission, "JWT"))

@@ -41,20 +41,34 @@ def matches(http: Block, call: Call) -> bool:
 def normalized(entries: Entries, call: Call) -> Call | None:
     """Returns None for a rejected request."""
     settings = at(entry(entries, "mesh", "mesh"), "HTTP", "Incoming", "RequestNormalization")
-    # Differs: `//` and `%2F` in paths
-    path, action = call.path, settings.get("PathWithEscapedSlashesAction") or "UNESCAPE_AND_FORWARD"
+    path, action = call.path, settings.get("PathWithEscapedSlashesAction")
     if "%2F" in path and action == "REJECT_REQUEST":
         return None
     if action == "UNESCAPE_AND_FORWARD":
         path = path.replace("%2F", "/")
     path = re.sub(r"/[^/]*/\.\./", "/", path).replace("/../", "/")
-    return call.but(path=re.sub("/+", "/", path) if settings.get("MergeSlashes", True) else path)
+    return call.but(path=re.sub("/+", "/", path) if settings.get("MergeSlashes") else path)
 
 
 def readings(http: Block, path: str) -> set[str]:
     """The paths that a service could take this one for. As in Consul, an expression gets no added slash."""
-    plain = re.sub("/+", "/", re.sub(";[^/]*", "", path.replace("%2F", "/"))).lower()
-    return {path, plain.rstrip("/"), plain if http.get("PathRegex") else plain.rstrip("/") + "/"}
+    found = {path}
+    # A parser of URLs takes the first segment after `//` for a host.
+    for one in (path, re.sub("^//+[^/]*", "", path)):
+        plain = re.sub("/+", "/", re.sub(";[^/]*", "", one.replace("%2F", "/"))).lower()
+        found |= {plain.rstrip("/"), plain if http.get("PathRegex") else plain.rstrip("/") + "/"}
+    return found
+
+
+def hides_dots(path: str) -> bool:
+    return ".." in path.replace("%2F", "/").split("/")
+
+
+def is_unclear(http: Block, path: str) -> bool:
+    """True if an expression may cease to match when slashes are merged or decoded. One like a prefix does not."""
+    # Differs: `//` and `%2F` in paths
+    is_like_prefix = re.fullmatch(r"([\w/+]|\[[\w-]+\])*\.\*", http.get("PathRegex") or ".*")
+    return not is_like_prefix and ("//" in path or "%2F" in path)
 
 
 def rewritten(http: Block, new: str, call: Call) -> Call:

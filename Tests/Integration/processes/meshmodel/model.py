@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from . import gateways
 from .guards import allows, demands_of, filtered, filters, satisfies, stops_connections, verified
-from .matching import changed, matches, normalized, rewritten
+from .matching import changed, hides_dots, is_unclear, matches, normalized, readings, rewritten
 from .world import (
     CLOSED,
     DENIED,
@@ -118,9 +118,7 @@ def route_of_rule(entries: Entries, http: Block, rule: Block) -> Route:
         request = *at(rule, "Filters", "Headers"), *at(one, "Filters", "Headers")
         response = *at(one, "ResponseFilters", "Headers"), *at(rule, "ResponseFilters", "Headers")
         legs += split(entries, Leg(weight / sum(weights), one["Name"], "", path, request, response))
-    # Differs: `NumRetries`
-    settings = {name: value for name, value in dict(at(rule, "Filters", "RetryFilter")).items() if value}
-    return Route(http, settings, legs)
+    return Route(http, at(rule, "Filters", "RetryFilter"), legs)
 
 
 def retries(destination: Block, status: int) -> int:
@@ -190,16 +188,52 @@ def ends(status: int, asked: tuple[str, ...] = ()) -> list[Way]:
     return [Way(1, {Outcome(status, asked=asked)})]
 
 
+def chosen(entries: Entries, call: Call) -> gateways.Choice | int:
+    """The rule that a gateway chooses, or else the status of its own response."""
+    choices = gateways.candidates(entries, call)
+
+    def targets(choice: gateways.Choice) -> set[tuple[str, str]]:
+        legs = route_of_rule(entries, choice.http, choice.rule).legs
+        return {resolved(entries, leg.service, leg.subset) for leg in legs} or {("", "")}
+
+    def rivals(place: int) -> list[Block]:
+        """The other JWTs with which later rules lead to the same instances."""
+        own, later = choices[place], choices[place + 1 :]
+        return [one.demand for one in later if one.demand != own.demand and targets(one) & targets(own)]
+
+    def has_path(http: Block) -> bool:
+        return bool(http.get("PathExact") or http.get("PathRegex") or http.get("PathPrefix", "/") != "/")
+
+    # Differs: `//` and `%2F` in paths
+    if hides_dots(call.path) and any(has_path(one.http) for one in choices):
+        return DENIED
+    for place, one in enumerate(choices):
+        if matches(one.http, call):
+            return DENIED if is_unclear(one.http, call.path) and any(rivals(place)) else one
+        services = at(one.rule, "Services")
+        rewrites = any(
+            at(block, "Filters", "URLRewrite", "Path")
+            for block in [one.rule, *(services if len(services) == 1 else [])]
+        )
+        fits = any(matches(one.http, call.but(path=path)) for path in readings(one.http, call.path))
+        if fits and one.demand and not rewrites and rivals(place):
+            return DENIED
+    return 404
+
+
 def through_gateway(near: Entries, far: Entries, call: Call) -> list[Way]:
-    first = gateways.choose(near, call)
+    found = chosen(near, call)
+    first = None if isinstance(found, int) else found
     claims, call = verified(near, [first.demand] if first else [], call)
     if first and not satisfies(claims, first.demand):
         return ends(DENIED)
     call, asked, refusal = filtered(filters(near, GATEWAY, "outbound"), call)
     # Envoy chooses the route again after a script.
-    last = gateways.choose(near, call)
-    if refusal or not last:
-        return ends(refusal or 404, asked)
+    last = chosen(near, call)
+    if refusal:
+        return ends(refusal, asked)
+    if isinstance(last, int):
+        return ends(last, asked)
     # Differs: a script that changes a gateway's rule
     if not satisfies(claims, last.demand):
         return ends(DENIED, asked)

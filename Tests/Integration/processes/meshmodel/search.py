@@ -25,12 +25,12 @@ PATIENCE = float(os.environ.get("MODEL_PATIENCE", "10"))
 SHRINKING = float(os.environ.get("MODEL_SHRINKING", "60"))
 
 
-def seeds() -> Iterator[int]:
+def seeds(usual: list[int]) -> Iterator[int]:
     named = [int(seed) for seed in os.environ.get("MODEL_SEEDS", "").split(",") if seed]
     if minutes := float(os.environ.get("MODEL_MINUTES", "0")):
         end = time.monotonic() + 60 * minutes
         return itertools.takewhile(lambda _: time.monotonic() < end, itertools.count(named[0] if named else SEED))
-    return iter(named or USUAL_SEEDS)
+    return iter(named or usual)
 
 
 def admissions(entries: Entries, call: Call) -> set[tuple[bool, int]]:
@@ -51,10 +51,10 @@ class Search:
         self.real = real
         self.counts: collections.Counter[str] = collections.Counter()
 
-    def run(self) -> list[int]:
+    def run(self, usual: list[int] = USUAL_SEEDS) -> list[int]:
         """Prints each failure, and returns the seeds that have one."""
         failed: list[int] = []
-        for seed in seeds():
+        for seed in seeds(usual):
             self.counts["cases"] += 1
             self.counts["last seed"] = seed
             try:

@@ -288,9 +288,10 @@ enum SettingsTable {
         \#(Self.tls("TLS.Outgoing"))
         obeyed HTTP.SanitizeXForwardedClientCert true
         refused HTTP.Incoming.RequestNormalization.InsecureDisablePathNormalization true
-        obeyed HTTP.Incoming.RequestNormalization.MergeSlashes false
-        always HTTP.Incoming.RequestNormalization.MergeSlashes true
-        obeyed HTTP.Incoming.RequestNormalization.PathWithEscapedSlashesAction "IMPLEMENTATION_SPECIFIC_DEFAULT"
+        always HTTP.Incoming.RequestNormalization.MergeSlashes false
+        obeyed HTTP.Incoming.RequestNormalization.MergeSlashes true
+        always HTTP.Incoming.RequestNormalization.PathWithEscapedSlashesAction "IMPLEMENTATION_SPECIFIC_DEFAULT"
+        obeyed HTTP.Incoming.RequestNormalization.PathWithEscapedSlashesAction "UNESCAPE_AND_FORWARD"
         obeyed HTTP.Incoming.RequestNormalization.HeadersWithUnderscoresAction "DROP_HEADER"
         warned Peering.PeerThroughMeshGateways true
         entry {"Kind":"exported-services","Services":[{"Name":"web","Consumers":[{"Peer":"east"}]}]}

@@ -129,7 +129,7 @@ struct SettingsTableTests {
     /// The fields that the manual names.
     private static let closing = [
         "Protocol", "protocol", "Balance", "balance", "Mode", "OutboundListenerPort", "bind_address", "bind_port",
-        "Destination.", "trusted_", "TLS", "Normalization", "Sanitize", "EnvoyExtensions", "Sources", "Services.Name",
+        "Destination.", "trusted_", "TLS", "Normalization", "Sanitize", "EnvoyExtensions", "Sources", "JWT",
     ]
 
     /// Consul's decoder ignores the case of keys in `Config`.

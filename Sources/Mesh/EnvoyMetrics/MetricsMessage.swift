@@ -8,14 +8,17 @@ import Units
 public struct MetricsMessage: Sendable {
     /// Nil if the message does not say whose metrics these are. Only the first one of a stream must.
     public private(set) var proxy: String?
-    /// The counts by the names of clusters. `MeshName.permissive` has the connections without mutual TLS.
+    /// The counts by the names of clusters. `plainChain` has the connections without mutual TLS.
     public private(set) var counts: [String: TrafficCounts] = [:]
 
     /// The addresses by the names of a terminating gateway's clusters.
     public private(set) var addresses: [String: Addresses] = [:]
 
     /// True if Envoy could not open a listener since the last report.
-    private(set) var hasFailedListener: Bool = false
+    public private(set) var hasFailedListener: Bool = false
+
+    /// The name of the filter chain for callers without a certificate.
+    public static let plainChain: String = "permissive_public_listener"
 
     public struct Addresses: Sendable, Equatable {
         /// Envoy sets it only when addresses come or go. Until then, a changed cluster has the count of the old one.
@@ -27,7 +30,7 @@ public struct MetricsMessage: Sendable {
     private typealias Bytes = UnsafeRawBufferPointer
 
     private static let prefix: StaticString = "cluster."
-    /// Begins the metrics of the clusters that `MeshName.outside` names.
+    /// Begins the metrics of a terminating gateway's clusters.
     private static let outsidePrefix: StaticString = "cluster.outside~"
     private static let plainPrefix: StaticString = "tcp.permissive_public_listener."
 
@@ -111,7 +114,7 @@ public struct MetricsMessage: Sendable {
         let isNew: Bool = Self.has(suffix: ".downstream_cx_total", name)
         guard isNew || Self.has(suffix: "x_bytes_total", name), let value = Self.value(of: family, .counter), value > 0
         else { return }
-        self.counts[MeshName.permissive, default: TrafficCounts()].connections &+= isNew ? value : 0
+        self.counts[Self.plainChain, default: TrafficCounts()].connections &+= isNew ? value : 0
     }
 
     private mutating func readAddresses(_ family: Bytes, _ name: Bytes) {

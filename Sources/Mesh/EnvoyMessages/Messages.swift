@@ -1,4 +1,5 @@
 import EnvoyProtocol
+import FoundationEssentials
 import MeshPolicy
 import SwiftProtobuf
 import Units
@@ -6,19 +7,19 @@ import Units
 // Small messages that are parts of the large ones.
 
 extension Google_Protobuf_Duration {
-    init(_ time: Nanoseconds) {
+    public init(_ time: Nanoseconds) {
         self.init(
             seconds: Int64(clamping: time.rawValue / 1_000_000_000), nanos: Int32(time.rawValue % 1_000_000_000))
     }
 }
 
 extension Google_Protobuf_UInt32Value {
-    init(clamping number: Int) { self.init(UInt32(clamping: number)) }
+    public init(clamping number: Int) { self.init(UInt32(clamping: number)) }
 }
 
 extension EnvoyConfigSource {
     /// The same stream that carries the other resources.
-    static var stream: EnvoyConfigSource {
+    public static var stream: EnvoyConfigSource {
         var source = EnvoyConfigSource()
         source.ads = EnvoyAggregatedConfigSource()
         source.resourceApiVersion = .v3
@@ -27,13 +28,13 @@ extension EnvoyConfigSource {
 }
 
 extension EnvoyAddress {
-    init(_ address: String, _ port: Int) {
+    public init(_ address: String, _ port: Int) {
         self.init()
         self.socketAddress.address = address
         self.socketAddress.portValue = UInt32(clamping: port)
     }
 
-    init(socketPath: String, mode: UInt32 = 0) {
+    public init(socketPath: String, mode: UInt32 = 0) {
         self.init()
         self.pipe.path = socketPath
         self.pipe.mode = mode
@@ -41,7 +42,7 @@ extension EnvoyAddress {
 }
 
 extension EnvoyStringMatcher {
-    static func exact(_ text: String, ignoringCase: Bool = false) -> EnvoyStringMatcher {
+    public static func exact(_ text: String, ignoringCase: Bool = false) -> EnvoyStringMatcher {
         var matcher = EnvoyStringMatcher()
         matcher.exact = text
         matcher.ignoreCase = ignoringCase
@@ -49,7 +50,7 @@ extension EnvoyStringMatcher {
     }
 
     /// An expression in RE2 syntax. It must match the whole text.
-    static func regex(_ text: String) -> EnvoyStringMatcher {
+    public static func regex(_ text: String) -> EnvoyStringMatcher {
         var matcher = EnvoyStringMatcher()
         matcher.safeRegex.regex = text
         return matcher
@@ -57,7 +58,7 @@ extension EnvoyStringMatcher {
 }
 
 extension EnvoyTransportSocket {
-    init(_ context: some Message) throws {
+    public init(_ context: some Message) throws {
         self.init()
         self.name = "tls"
         self.typedConfig = try Google_Protobuf_Any(encoding: context)
@@ -65,7 +66,7 @@ extension EnvoyTransportSocket {
 }
 
 extension EnvoyFilter {
-    init(_ name: String, _ content: some Message) throws {
+    public init(_ name: String, _ content: some Message) throws {
         self.init()
         self.name = name
         self.typedConfig = try Google_Protobuf_Any(encoding: content)
@@ -73,7 +74,7 @@ extension EnvoyFilter {
 }
 
 extension EnvoyHttpFilter {
-    init(_ name: String, _ content: some Message) throws {
+    public init(_ name: String, _ content: some Message) throws {
         self.init()
         self.name = name
         self.typedConfig = try Google_Protobuf_Any(encoding: content)
@@ -82,7 +83,7 @@ extension EnvoyHttpFilter {
 
 extension EnvoyListenerFilterChainMatchPredicate {
     /// - Parameter ports: at least one.
-    static func any(of ports: [Int]) -> Self {
+    public static func any(of ports: [Int]) -> Self {
         var any = Self()
         any.orMatch.rules = ports.map { port in
             var range = Self()
@@ -93,5 +94,16 @@ extension EnvoyListenerFilterChainMatchPredicate {
         }
         // Envoy refuses a set with one rule.
         return ports.count == 1 ? any.orMatch.rules[0] : any
+    }
+}
+
+extension Google_Protobuf_Any {
+    /// Encodes map entries in order, so that equal messages have equal bytes.
+    public init(encoding message: some Message) throws {
+        var options = BinaryEncodingOptions()
+        options.useDeterministicOrdering = true
+        self.init()
+        self.typeURL = "type.googleapis.com/" + type(of: message).protoMessageName
+        self.value = try message.serializedBytes(options: options)
     }
 }

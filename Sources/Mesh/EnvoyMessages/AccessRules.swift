@@ -7,14 +7,14 @@ import SwiftProtobuf
 
 extension DestinationRules {
     /// The `spiffe://…` identities of everyone in the mesh whose certificate `trustDomain` has signed.
-    static func anyone(_ trustDomain: String, names: String) -> String {
+    public static func anyone(_ trustDomain: String, names: String) -> String {
         "spiffe://\(quotedExpression(trustDomain))/ns/default/dc/[^/]+/svc/\(names)"
     }
 
     /// - Parameters:
     ///   - trustDomain: sources of other trust domains are never allowed.
     ///   - readsRequests: false for TCP connections. Then sources whose access depends on permissions are denied.
-    func accessRules(trustDomain: String, readsRequests: Bool) -> EnvoyRBAC {
+    public func accessRules(trustDomain: String, readsRequests: Bool) -> EnvoyRBAC {
         var rules = EnvoyRBAC()
         rules.action = .allow
         var allowed: [EnvoyPrincipal] = []
@@ -82,7 +82,7 @@ extension DestinationRules {
 }
 
 /// A pattern for any of the names, such as `(?:a|b)`.
-func alternatives(_ names: [String]) -> String {
+public func alternatives(_ names: [String]) -> String {
     "(?:" + names.flatMap(ServiceIdentity.spellings).map(quotedExpression).joined(separator: "|") + ")"
 }
 
@@ -96,7 +96,7 @@ extension EnvoyPolicy {
 
 extension EnvoyPrincipal {
     /// Matches the URI in the client's certificate.
-    static func named(_ expression: String) -> EnvoyPrincipal {
+    public static func named(_ expression: String) -> EnvoyPrincipal {
         var principal = EnvoyPrincipal()
         principal.authenticated.principalName = .regex(expression)
         return principal
@@ -190,7 +190,7 @@ extension EnvoyStringMatcher {
 
 extension EnvoyRBAC {
     /// Admits the requests that fit, whoever sends them.
-    init(admitting test: RequestTest) {
+    public init(admitting test: RequestTest) {
         self.init()
         self.action = .allow
         guard let permission = EnvoyPermission(test) else { return }
@@ -201,17 +201,17 @@ extension EnvoyRBAC {
 }
 
 extension EnvoyHttpFilter {
-    static let accessName = "envoy.filters.http.rbac"
+    public static let accessName = "envoy.filters.http.rbac"
 
     /// Denies every request unless the route configuration has rules of its own.
-    static func closed() throws -> EnvoyHttpFilter {
+    public static func closed() throws -> EnvoyHttpFilter {
         var filter = EnvoyHTTPRBAC()
         filter.rules = EnvoyRBAC()
         return try EnvoyHttpFilter(Self.accessName, filter)
     }
 
     /// The rules of a route or of a route configuration.
-    static func override(_ rules: EnvoyRBAC) throws -> [String: Google_Protobuf_Any] {
+    public static func override(_ rules: EnvoyRBAC) throws -> [String: Google_Protobuf_Any] {
         var route = EnvoyHTTPRBACPerRoute()
         route.rbac.rules = rules
         return [Self.accessName: try Google_Protobuf_Any(encoding: route)]
@@ -220,34 +220,41 @@ extension EnvoyHttpFilter {
 
 extension EnvoyRouteConfiguration {
     /// Admits requests that fit the rules. Without this, the filter `closed` denies all.
-    mutating func admit(_ rules: EnvoyRBAC) throws {
+    public mutating func admit(_ rules: EnvoyRBAC) throws {
         self.typedPerFilterConfig.merge(try EnvoyHttpFilter.override(rules)) { $1 }
     }
 }
 
 extension EnvoyFilter {
     /// Admits connections that fit the rules.
-    static func admit(_ rules: EnvoyRBAC) throws -> EnvoyFilter {
+    public static func admit(_ rules: EnvoyRBAC) throws -> EnvoyFilter {
         try EnvoyFilter("envoy.filters.network.rbac", EnvoyNetworkRBAC(rules))
     }
 }
 
 extension EnvoyNetworkRBAC {
-    fileprivate init(_ rules: EnvoyRBAC) {
+    public init(_ rules: EnvoyRBAC) {
         self.init()
         (self.rules, self.statPrefix) = (rules, "connect_authz")
     }
 }
 
-extension ProxySnapshot {
-    /// Adds the rules for connections to a service as a resource, and returns the filter that names it: see `ConnectionGate`.
-    /// Envoy opens no filter chain without its resource, and closes new connections if that is removed.
-    func gate(of service: String, _ rules: DestinationRules, for export: Export? = nil, _ set: inout ResourceSet) throws
-        -> EnvoyFilter
-    {
-        let name: String = export?.serverName ?? service
-        let mark: String = self.gateMarks[name] ?? ConnectionGate(rules, after: nil).mark
-        let content = EnvoyNetworkRBAC(self.access(by: rules, export, readsRequests: false))
-        return try EnvoyFilter("\(MeshName.gatePrefix)\(name):\(mark)", content, discoveredIn: &set)
+extension EnvoyHttpFilter {
+    public static let tokenName = "envoy.filters.http.jwt_authn"
+}
+
+extension EnvoyMetadataMatcher {
+    /// Tests the content of a valid token. An empty path stands for the token itself.
+    public init(token provider: String, _ path: [String], _ value: EnvoyValueMatcher) {
+        self.init()
+        self.filter = EnvoyHttpFilter.tokenName
+        self.path = ([Self.payload(provider)] + path).map { key in
+            var segment = PathSegment()
+            segment.key = key
+            return segment
+        }
+        self.value = value
     }
+
+    public static func payload(_ provider: String) -> String { "jwt_payload_\(provider)" }
 }

@@ -1,7 +1,7 @@
+import EnvoyMetrics
 import LocalAgent
 import TestSupport
 import Testing
-import Xds
 
 @Suite("Envoy's report of its metrics")
 struct MetricsMessageTests {

@@ -1,0 +1,90 @@
+import EnvoyMessages
+import EnvoyProtocol
+import MeshPolicy
+import SwiftProtobuf
+
+// Envoy checks the rules for a connection at the caller's first bytes, so a silent caller could read all that a service sends. So the
+// TLS handshake checks them, too. The allowed callers are a part of the secret with the roots, which changes without the chain.
+
+extension ProxySnapshot {
+    /// Begins a filter chain for callers with a certificate. That of a TCP service has its gate as the first filter. Envoy opens no
+    /// chain without the gate's resource, and closes new connections if that is removed.
+    /// - Parameter leaf: the name of the secret with the certificate that callers see.
+    func meshChain(
+        named name: String, to service: String, _ rules: DestinationRules, for export: Export?,
+        _ spoken: ServiceProtocol,
+        leaf: String = MeshName.leaf, _ set: inout ResourceSet
+    ) throws -> EnvoyFilterChain {
+        let entrance = Entrance(to: service, rules, for: export, readsRequests: spoken.isHTTP)
+        let roots: String = spoken.isHTTP ? MeshName.roots(of: export?.peer) : entrance.secret
+        var chain = EnvoyFilterChain()
+        chain.name = name
+        chain.transportSocket = try EnvoyTransportSocket(
+            EnvoyDownstreamTlsContext(
+                fromMesh: self.settings.mesh.incomingTLS, protocol: spoken, leaf: leaf, roots: roots))
+        if spoken.isHTTP {
+            chain.name += MeshName.markSeparator + self.mark(of: entrance)
+        } else {
+            let gate: String = "\(MeshName.gatePrefix)\(entrance.name):\(self.mark(of: entrance))"
+            let content = EnvoyNetworkRBAC(self.access(by: entrance.rules, export, readsRequests: false))
+            chain.filters = [try EnvoyFilter(gate, content, discoveredIn: &set)]
+        }
+        return chain
+    }
+
+    /// The secrets that the chains of TCP services name in place of the roots.
+    /// - Parameter roots: those of a peer, or of our own mesh for nil. Nil if they are not known.
+    public func callerSecrets(roots: (PeerBundle?) -> EncodedResource?) throws -> [EncodedResource] {
+        try self.entrances.filter { !$0.readsRequests }.compactMap { entrance -> EncodedResource? in
+            guard let roots = roots(entrance.peer) else { return nil }
+            var secret = try EnvoySecret(serializedBytes: roots.message.resource.value)
+            secret.name = entrance.secret
+            secret.validationContext.matchTypedSubjectAltNames = ConnectionGate(entrance.rules, after: nil)
+                .callers(in: entrance.peer?.trustDomain ?? self.identity.trustDomain).map { matcher in
+                    var name = EnvoySubjectAltNameMatcher()
+                    (name.sanType, name.matcher) = (.uri, matcher)
+                    return name
+                }
+            return try EncodedResource(secret.name, secret)
+        }
+    }
+}
+
+extension Entrance {
+    fileprivate var secret: String { MeshName.callersPrefix + self.name }
+}
+
+extension ConnectionGate {
+    /// One of these matches the URI of each allowed caller.
+    fileprivate func callers(in trustDomain: String) -> [EnvoyStringMatcher] {
+        let named: [String] = self.exceptions.sorted()
+        // Without a matcher, Envoy would accept all that the roots have signed.
+        if !self.allowsOthers, named.isEmpty { return [.exact("nobody")] }
+        let denied: [ArraySlice<UInt8>] = named.flatMap(ServiceIdentity.spellings).map { Array($0.utf8)[...] }
+        let names: [String] =
+            self.allowsOthers ? beginnings(ofOthersThan: denied).map { $0 + "[^/]*" } : [alternatives(named)]
+        return names.map { .regex(DestinationRules.anyone(trustDomain, names: $0)) }
+    }
+}
+
+/// RE2 can't negate. So one of these expressions matches a text up to where it differs from all of these ASCII names. For `ab`, there
+/// is `$|[^a]|a(?:$|[^b]|b.)`. The classes leave out other bytes than ASCII, which would cost much more.
+private func beginnings(ofOthersThan names: [ArraySlice<UInt8>]) -> [String] {
+    // RE2 refuses an expression for 4,400 names of 20 letters, which has about 3 MB.
+    let maxLength: Int = 200_000
+    let rests: [(letter: String, rests: [ArraySlice<UInt8>])] =
+        Dictionary(grouping: names.filter { !$0.isEmpty }) { $0[$0.startIndex] }.sorted { $0.key < $1.key }
+        .map { (#"\x{\#(String($0.key, radix: 16))}"#, $0.value.map { $0.dropFirst() }) }
+    let end: String = names.contains(where: \.isEmpty) ? "" : "$|"
+    var parts: [String] = ["\(end)[^[:^ascii:]/\(rests.map(\.letter).joined())]"]
+    for (letter, rests) in rests {
+        for rest in beginnings(ofOthersThan: rests) {
+            if parts[parts.count - 1].utf8.count + rest.utf8.count > maxLength {
+                parts.append(letter + rest)
+            } else {
+                parts[parts.count - 1] += "|" + letter + rest
+            }
+        }
+    }
+    return parts.map { "(?:\($0))" }
+}
