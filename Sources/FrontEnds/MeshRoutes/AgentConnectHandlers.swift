@@ -2,6 +2,7 @@ import APIAnswers
 import AccessPolicy
 import Certificates
 import ClusterAPI
+import Cryptography
 import HTTPAPI
 import JSON
 import LocalAgent
@@ -151,6 +152,24 @@ struct AgentConnectHandlers {
         return try await api.read(request, query) { .json(request, mark: $1, encoding: $0.value) }
     }
 
+    /// `rules` for a proxy that shows its certificate in place of a token.
+    func rulesByKey(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let proof: LeafProof = try request.decode { json throws(JSONError) in
+            let fields = try JSONFields(json, type: "LeafProof")
+            return LeafProof(CertPEM: try fields.string("CertPEM"), Signature: try fields.string("Signature"))
+        }
+        let credentials: any MeshCredentials = try self.mesh.requireCredentials()
+        let roots: MeshRoots = try await APIError.converting(
+            await credentials.roots(after: 0, timeout: api.settings.readTimeout))
+        guard let holder = try? proof.identity(trusting: roots), holder.trustDomain == roots.trustDomain,
+            ByteKey(holder.service) == ByteKey(request.restText.asciiLowercased)
+        else {
+            throw APIError(
+                403, "Permission denied: CertPEM and Signature must be of a valid certificate of this service")
+        }
+        return try await self.rules(api, request)
+    }
+
     private func question(_ request: APIRequest) throws(APIError) -> Question {
         let (target, uri) = try request.decode { json throws(JSONError) in
             let fields = try JSONFields(json, type: "structs.ConnectAuthorizeRequest")
@@ -213,5 +232,18 @@ struct AgentConnectHandlers {
                 }
             }
         }
+    }
+}
+
+extension LeafProof {
+    /// Nil or an error unless the sender has the key of a valid certificate of the mesh.
+    fileprivate func identity(trusting roots: MeshRoots) throws -> ServiceIdentity? {
+        let chain: [[UInt8]] = try PEM.all(in: self.CertPEM).prefix(8).map(\.bytes)
+        guard let leaf = try chain.first.map({ try Certificate(der: $0) }),
+            leaf.publicKey.verifies(try Base64.decode(self.Signature), of: Self.message)
+        else { return nil }
+        try TrustAnchors(pem: roots.bundle).check(server: chain)
+        for case .uri(let uri) in try leaf.extensions.alternativeNames() ?? [] { return ServiceIdentity(uri: uri) }
+        return nil
     }
 }

@@ -64,6 +64,9 @@ enum ConfigHandlers {
         if let index, index != (registry.configEntry(entry.kind, entry.name).value?.modifyIndex ?? 0) {
             return .bool(request, false)
         }
+        if entry.kind == .serviceDefaults {
+            try request.requireToKeepGuards(of: entry.name, becoming: entry, in: registry)
+        }
         if let conflict = registry.conflict(writing: entry) { throw APIError(500, conflict) }
         // A change of the mode may be the first of several writes. An export can always come last.
         let cut: String? = await CutCalls.warning(for: entry, in: registry, shownTo: request.caller, api)
@@ -218,6 +221,7 @@ enum ConfigHandlers {
             request.index(atPrimary: $0, stored: registry.configEntry(kind, name).value?.modifyIndex, in: registry)
         }
         if let index, index != registry.configEntry(kind, name).value?.modifyIndex { return .bool(request, false) }
+        if kind == .serviceDefaults { try request.requireToKeepGuards(of: name, becoming: nil, in: registry) }
         if let conflict = registry.conflict(deleting: kind, name) { throw APIError(500, conflict) }
         let isDeleted = try await api.write(request, needs: nil) { documents throws(ClusterError) in
             try await documents.delete(kind.rawValue, ConfigEntry.documentName(name), ifModifiedAt: index)

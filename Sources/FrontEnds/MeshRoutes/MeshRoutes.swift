@@ -150,6 +150,9 @@ public struct MeshRoutes {
                 .get, "/v1/agent/connect/rules/*", self.connect.rules, of: .service,
                 needs: .named(.write, .service), answeredBy: .thisNode),
             Route(
+                .post, "/v1/internal/connect/rules/*", self.connect.rulesByKey, of: .service, needs: .free,
+                answeredBy: .thisNode, audit: .read, traits: .blocksWithBody),
+            Route(
                 .get, "/v1/agent/metrics/certificates", self.connect.certificates, of: .agent,
                 needs: .here(.read, .agent), answeredBy: .thisNode),
         ]

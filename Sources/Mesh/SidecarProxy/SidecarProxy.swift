@@ -154,7 +154,7 @@ private actor ProxyRun {
 
     private func begin() {
         let service = PercentEncoding.of(self.definition.service)
-        let query: [(String, String?)] = self.id == nil ? [] : [("proxy-id", self.id)]
+        let rules = RuleFollower(service: self.definition.service, proxyID: self.id, api: self.api, logger: self.logger)
         self.tasks = [
             Task {
                 await self.follow(AgentLeaf.self, "/v1/agent/connect/ca/leaf/\(service)", "certificate") {
@@ -164,11 +164,7 @@ private actor ProxyRun {
             Task {
                 await self.follow(AgentRoots.self, "/v1/agent/connect/ca/roots", "roots") { await self.apply($0) }
             },
-            Task {
-                await self.follow(ConnectionRules.self, "/v1/agent/connect/rules/\(service)", "rules", query: query) {
-                    await self.enforce($0)
-                }
-            },
+            Task { await rules.run(leaf: { await self.leaf }, { await self.enforce($0) }) },
         ]
         guard let address = self.definition.listen, let application = self.definition.application else { return }
         let (state, ports) = (self.state, self.definition.ports)
@@ -187,11 +183,11 @@ private actor ProxyRun {
     }
 
     private nonisolated func follow<Value: Decodable & Sendable>(
-        _ type: Value.Type, _ path: String, _ what: String, query: [(String, String?)] = [],
+        _ type: Value.Type, _ path: String, _ what: String,
         _ take: @escaping @Sendable (Value) async -> Void
     ) async {
         let logger = self.logger
-        await BlockingQuery(api: self.api, path: path, query: query).run(type, take) { error, count in
+        await BlockingQuery(api: self.api, path: path).run(type, take) { error, count in
             logger.complain(that: what, failed: error, count)
         }
     }

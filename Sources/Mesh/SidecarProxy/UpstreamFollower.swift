@@ -174,9 +174,13 @@ actor UpstreamFollower {
         let path = "/v1/health/connect/\(PercentEncoding.of(target.service))"
         let logger = self.logger
         let follower = BlockingQuery(api: self.api, path: path, query: query)
-        await follower.run([AgentInstance].self) { found in
+        let show: @Sendable ([AgentInstance]) async -> Void = { found in
             instances.update(found.compactMap { (isFar ? $0.atWANAddress : $0).reaching(port: target.port) })
             await self.settle()
+        }
+        let neighbors = NeighborInstances(api: self.api, show: show)
+        await follower.run([AgentInstance].self) { found in
+            if isFar { await show(found) } else { await neighbors.update(found) }
         } failed: { error, count in
             if (error as? APIClientError)?.refusal?.cause == .noPath {
                 if count == 1 || !instances.isEmpty {
@@ -195,6 +199,7 @@ actor UpstreamFollower {
                 await self.settle()
             }
         }
+        await neighbors.stop()
     }
 
     /// Uses the wanted targets if the instances of all are known. Until then, the previous ones stay in use.

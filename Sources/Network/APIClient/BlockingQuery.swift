@@ -7,20 +7,24 @@ public struct BlockingQuery: Sendable {
     private let api: any AgentAPI
     private let path: String
     private let query: [(String, String?)]
+    private let body: [UInt8]?
     private let wait: Int64
     private let isHashed: Bool
 
     private static let backoff: Backoff = .init(from: .milliseconds(50), to: .milliseconds(2500), jitter: 1)
 
     /// - Parameters:
+    ///   - body: nil for GET requests. Otherwise they are POST requests.
     ///   - wait: in seconds.
     ///   - isHashed: true when the agent identifies a version by a hash of the response instead of an index.
     public init(
-        api: any AgentAPI, path: String, query: [(String, String?)] = [], wait: Int64 = 300, isHashed: Bool = false
+        api: any AgentAPI, path: String, query: [(String, String?)] = [], body: [UInt8]? = nil, wait: Int64 = 300,
+        isHashed: Bool = false
     ) {
         self.api = api
         self.path = path
         self.query = query
+        self.body = body
         self.wait = wait
         self.isHashed = isHashed
     }
@@ -40,7 +44,7 @@ public struct BlockingQuery: Sendable {
             do {
                 let began = ContinuousClock.now
                 let (value, reply) = try await self.api.ask(
-                    type, self.path, query: query, timeout: .seconds(self.wait + 40))
+                    type, self.path, query: query, body: self.body, timeout: .seconds(self.wait + 40))
                 let isNew = self.isHashed ? reply.hash != hash : reply.index != index
                 index = Self.index(after: index, answered: reply.index)
                 hash = reply.hash

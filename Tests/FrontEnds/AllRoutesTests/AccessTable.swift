@@ -106,6 +106,8 @@ extension AccessRow {
             "POST /v1/agent/connect/authorize", "service:write web", nil,
             #"{"Target":"web","ClientCertURI":"spiffe://a.consul/ns/default/dc/dc1/svc/api"}"#, answer: nil),
         .init("GET /v1/agent/connect/rules/*", "service:write web", answer: nil),
+        // It asks for the service's key in place of a token: see `test_mesh_denies.py`.
+        .open("POST /v1/internal/connect/rules/*", answer: nil),
         .init("GET /v1/agent/connect/proxies", ""),
         .init("GET /v1/agent/connect/xds", "node:read s1", lacking: .hides(#""Node""#)),
     ]

@@ -54,6 +54,8 @@ enum HiddenRowsException: CaseIterable {
         // Their handlers refuse a token without `acl:read`, `service:write`, or the right for the whole catalog.
         "GET /v1/internal/acl/dry-run", "GET /v1/internal/acl/unused", "GET /v1/internal/acl/uses",
         "POST /v1/agent/connect/authorize", "GET /v1/internal/ui/metrics-proxy/*",
+        // Its handler refuses everybody without the service's key.
+        "POST /v1/internal/connect/rules/*",
         // `AccessTableTests` shows each with and without its right. Their rows don't change.
         "GET /v1/agent/members", "GET /v1/session/info/*", "GET /v1/connect/intentions/*", "POST /v1/discovery-chain/*",
         // They need `operator:read`, or a node's certificate. `DiagnosisTests` hides the services in their facts.

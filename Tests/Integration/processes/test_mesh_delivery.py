@@ -1,0 +1,232 @@
+# takes: 90 s
+# needs: envoy, envoy 1.37.0
+"""A call reaches a healthy instance of the service that was meant, as it was sent."""
+
+import concurrent.futures
+import contextlib
+import http.server
+import socket
+import ssl
+import threading
+import time
+
+import pytest
+from harness import PRODUCTION, eventually, find_envoy, free_port, request, run
+from harness.workloads import Handler
+
+SETTING = PRODUCTION.sized(servers=1, agents=1)
+
+
+def pair(mesh, **options):
+    mesh.use_http()
+    mesh.allow("web", "api")
+    api, web = mesh.service("api", Check=None, **options), mesh.service("web", upstreams=["api"])
+    web.reaches("api")
+    return api, web
+
+
+def test_a_service_gets_its_path_as_sent_and_no_spelling_passes_a_permission(mesh):
+    _, web = pair(mesh, respond=lambda one: one.path)
+    permissions = [
+        {"Action": "deny", "HTTP": {"PathPrefix": "/admin"}},
+        {"Action": "allow", "HTTP": {"PathRegex": "/users/[^/]*"}},
+        {"Action": "deny", "HTTP": {"PathPrefix": "/users"}},
+        {"Action": "allow", "HTTP": {"PathPrefix": "/"}},
+    ]
+    mesh.write({"Kind": "service-intentions", "Name": "api", "Sources": [{"Name": "web", "Permissions": permissions}]})
+    eventually(lambda: web.call("api", "/admin").status == 403)
+    for path in ["/projects/group%2Fname", "/bucket/a//b", "/a%5Cb", "/users/ann", "/users/ann?next=//a%2Fb"]:
+        assert web.call("api", path).text == path
+    for path in [
+        "//admin",
+        "//x/admin",
+        "/%2Fadmin",
+        "/%5Cadmin",
+        "/a/..%2Fadmin",
+        "/a%2F%2e%2e%2fadmin",
+        "/users/ann%2Fdelete",
+    ]:
+        assert web.call("api", path).status == 403, path
+
+
+def test_requests_go_around_programs_that_restart_in_turn(mesh):
+    mesh.use_http()
+    mesh.allow("web", "api")
+    instances = [mesh.service("api", id=f"api-{number}", Check=None) for number in (1, 2)]
+    web = mesh.service("web", upstreams=["api"])
+    for one in instances:
+        eventually(lambda one=one: web.call("api").text == one.id)
+    # In the second round, the running program is still ejected, until five attempts have failed at the other one.
+    for (stopped, other), failures in [(instances, 0), (instances[::-1], 2)]:
+        stopped.workload.stop()
+        # The sidecar closes its idle connections, which the workload would still answer.
+        eventually(lambda stopped=stopped: not stopped.envoy.stat("cluster.local_app.upstream_cx_active"))
+        answers = [web.call("api", "/", "POST", body="order").text for _ in range(40)]
+        assert set(answers[failures:]) == {other.id}
+        stopped.workload.start()
+
+
+def test_only_a_route_that_asks_for_it_repeats_a_request_after_a_reset(mesh):
+    def respond(one):
+        if one.method == "POST" and [seen.path for seen in api.workload.requests].count(one.path) == 1:
+            raise ConnectionResetError
+        return "done"
+
+    api, web = pair(mesh, respond=respond)
+    route = {"Match": {"HTTP": {"PathPrefix": "/again"}}, "Destination": {"RetryOn": ["reset"]}}
+    mesh.write({"Kind": "service-router", "Name": "api", "Routes": [route]})
+    eventually(lambda: "/again" in web.envoy.config())
+    assert [web.call("api", path, "POST").status for path in ("/again", "/once")] == [200, 503]
+    assert [one.path for one in api.workload.requests if one.method == "POST"] == ["/again", "/again", "/once"]
+
+
+def test_the_service_decides_whether_it_wants_an_upload(mesh):
+    class Choosy(Handler):
+        def handle_expect_100(self):
+            self.send_response_only(100 if self.path == "/wanted" else 401)
+            if self.path != "/wanted":
+                self.send_header("Content-Length", "0")
+            self.end_headers()
+            self.wfile.flush()
+            return self.path == "/wanted"
+
+    api, web = pair(mesh)
+    api.workload.server.RequestHandlerClass = Choosy
+    eventually(lambda: not api.envoy.stat("cluster.local_app.upstream_cx_active"))
+    for path, status in [(b"/wanted", b" 100 "), (b"/other", b" 401 ")]:
+        with socket.create_connection(("127.0.0.1", web.upstreams["api"]), 20) as link:
+            link.sendall(b"PUT %s HTTP/1.1\r\nHost: api\r\nContent-Length: 4\r\nExpect: 100-continue\r\n\r\n" % path)
+            assert status in link.recv(4096)
+            if status == b" 100 ":
+                link.sendall(b"data")
+                assert b" 200 " in link.recv(4096)
+
+
+@pytest.mark.parametrize("version", ["", "1.37.0"])
+def test_a_sidecar_waits_for_a_service_whose_listen_queue_is_full(mesh, version):
+    class Busy(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            if self.path == "/busy":
+                is_busy.set()
+                time.sleep(2)
+            self.send_response(200)
+            self.end_headers()
+
+        def log_message(self, *_):
+            pass
+
+    is_busy = threading.Event()
+    with http.server.HTTPServer(("127.0.0.1", free_port()), Busy) as server, contextlib.ExitStack() as stack:
+        threading.Thread(target=server.serve_forever, args=(0.1,), daemon=True).start()
+        stack.callback(server.shutdown)
+        mesh.use_http()
+        mesh.allow("web", "api")
+        api = mesh.service("api", envoy=find_envoy(version), Port=server.server_address[1], Check=None)
+        web = mesh.service("web", upstreams=["api"])
+        eventually(lambda: web.call("api", "/", "POST").ok)
+        threads = stack.enter_context(concurrent.futures.ThreadPoolExecutor(11))
+        threads.submit(web.call, "api", "/busy", "POST")
+        assert is_busy.wait(20)
+        assert list(threads.map(lambda _: web.call("api", "/", "POST").status, range(10))) == [200] * 10
+        assert not api.envoy.stat("cluster.local_app.upstream_cx_connect_fail")
+
+
+def test_a_terminating_gateway_without_a_name_checks_the_address(cluster, mesh, folder):
+    def issue(name, *words):
+        files = "-keyout", folder / f"{name}.key", "-out", folder / f"{name}.pem"
+        run(
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-subj",
+            f"/CN={name}",
+            *files,
+            *words,
+        )
+
+    issue("ca")
+    for name, holder in {"own": "IP:127.0.0.1", "stranger": "DNS:stranger.example"}.items():
+        issue(name, "-CA", folder / "ca.pem", "-CAkey", folder / "ca.key", "-addext", f"subjectAltName={holder}")
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(folder / f"{name}.pem", folder / f"{name}.key")
+        service = {"Service": name, "Port": mesh.workload(lambda _: "served", tls=tls).port}
+        cluster.any_server().put(
+            "/v1/catalog/register", {"Node": "outside", "Address": "127.0.0.1", "Service": service}
+        )
+        mesh.allow("web", name)
+    services = [{"Name": name, "CAFile": f"{folder}/ca.pem"} for name in ("own", "stranger")]
+    mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": services})
+    gateway = mesh.gateway("terminating", "exit", services=["own", "stranger"])
+    web = mesh.service("web", upstreams=["own", "stranger"])
+    web.reaches("own")
+    eventually(lambda: web.call("stranger").ok or gateway.stat("ssl.fail_verify_san"))
+    assert not web.call("stranger").ok
+
+
+def test_a_sidecar_gets_no_port_that_its_service_needs(cluster):
+    def register(**proxy):
+        definition = {"Name": "web", "Port": 8080, "Connect": {"SidecarService": {"Port": 21000, "Proxy": proxy}}}
+        return cluster.agent().ask("/v1/agent/service/register", "PUT", definition)
+
+    def upstream(port, address=""):
+        return [{"DestinationName": "db", "LocalBindPort": port, "LocalBindAddress": address}]
+
+    exposed = {"Paths": [{"Path": "/metrics", "ListenerPort": 8080, "LocalPathPort": 9090}]}
+    for proxy in [{"Upstreams": upstream(*place)} for place in [(8080,), (8080, "0.0.0.0"), (21000,)]] + [
+        {"Expose": exposed}
+    ]:
+        answer = register(**proxy)
+        assert answer.status == 400 and "can't have the port" in answer.text, proxy
+    assert register(Upstreams=upstream(8080, "127.0.0.2")).ok
+    assert register(Upstreams=upstream(8080), LocalServiceAddress="127.0.0.3").ok
+    assert register(Upstreams=upstream(5432)).ok
+    for fields, config, status in [
+        ({}, {}, 400),
+        ({"Address": "192.0.2.1"}, {}, 200),
+        ({}, {"bind_address": "0.0.0.0"}, 200),
+    ]:
+        db = {
+            "Name": "db",
+            "Port": 5432,
+            "Connect": {"SidecarService": {"Proxy": {"Config": config}, "Check": {"TTL": "1h"}}},
+        }
+        assert cluster.agent().ask("/v1/agent/service/register", "PUT", db | fields).status == status
+    for name in ("web", "db"):
+        cluster.agent().put(f"/v1/agent/service/deregister/{name}")
+
+
+def test_the_built_in_proxy_keeps_its_neighbors_while_the_agent_is_away(mesh):
+    mesh.allow("web", "api")
+    api, web = mesh.service("api", envoy=False), mesh.service("web", envoy=False, upstreams=["api"])
+    web.reaches("api")
+    api.node.serai("leave")
+    eventually(lambda: not mesh.cluster.any_server().get("/v1/health/connect/api"))
+    assert web.call("api").ok
+    api.node.stop()
+    api.node.start()
+    assert web.call("api").ok
+    mesh.healthy("api")
+    api.node.put("/v1/agent/service/deregister/api")
+    eventually(lambda: not request(f"http://127.0.0.1:{web.upstreams['api']}/").ok)
+
+
+def test_only_the_operator_takes_a_service_away_from_a_shared_guard(cluster, mesh):
+    script = {"Listener": "inbound", "Script": "function envoy_on_request() end"}
+    guard = {"Name": "builtin/lua", "Required": True, "Arguments": script}
+    mesh.write({"Kind": "proxy-defaults", "Name": "global", "EnvoyExtensions": [guard]})
+    node, owner = cluster.agent(), cluster.service_token("api")
+
+    def write(protocol, token=owner):
+        entry = {"Kind": "service-defaults", "Name": "api", "Protocol": protocol}
+        return node.ask("/v1/config", "PUT", entry, token=token).status
+
+    cluster.expect("Permission denied")
+    assert [write(protocol) for protocol in ("tcp", "http", "grpc", "tcp", "")] == [200, 200, 200, 403, 403]
+    assert node.ask("/v1/config/service-defaults/api", "DELETE", token=owner).status == 403
+    assert write("tcp", cluster.token('mesh = "write"\nservice "api" { policy = "write" }')) == 200
+    assert write("tcp") == 200
