@@ -21,17 +21,20 @@ def warnings(node, text):
     return [line for line in node.logged(text) if "[WARN]" in line]
 
 
-def await_attempts(envoy):
-    """Returns when Envoy has tried several more times to get a stream."""
+def await_attempts(envoy, end_stream):
+    """Returns when Envoy has another stream after this."""
     before = envoy.stat(ATTEMPTS)
-    eventually(lambda: envoy.stat(ATTEMPTS), lambda count: count >= before + 3, what="Envoy connects again")
+    end_stream()
+    eventually(lambda: envoy.stat(ATTEMPTS), lambda count: count > before, what="Envoy connects again")
+    eventually(lambda: envoy.stat("control_plane.connected_state"))
 
 
 def test_a_sidecar_that_is_deregistered_before_its_envoy_stops_is_no_warning(mesh):
     leaving = mesh.service("leaving")
     leaving.envoy.wait()
-    leaving.node.put("/v1/agent/service/deregister/leaving", token=leaving.token)
-    await_attempts(leaving.envoy)
+    await_attempts(leaving.envoy, lambda: leaving.node.put("/v1/agent/service/deregister/leaving", token=leaving.token))
+    mesh.allow("web", "leaving")
+    eventually(lambda: "svc/(?:web)" in leaving.envoy.config())
     assert warnings(leaving.node, "leaving") == []
     assert len(leaving.node.logged("is no longer registered")) == 1
     assert problems(leaving.node, "leaving-sidecar-proxy") == []
@@ -42,10 +45,9 @@ def test_a_proxy_whose_token_has_ended_is_reported_once_and_in_words(mesh):
     token = mesh.cluster.token(services=["revoked"])
     revoked = mesh.register("revoked")
     mesh.sidecar(revoked, token=token).wait()
-    mesh.cluster.any_server().delete(f"/v1/acl/token/{token.accessor}")
-    found = eventually(lambda: problems(revoked.node, "revoked-sidecar-proxy"))
-    assert found == ["the agent refuses this proxy: ACL not found"]
-    await_attempts(revoked.envoy)
+    await_attempts(revoked.envoy, lambda: mesh.cluster.any_server().delete(f"/v1/acl/token/{token.accessor}"))
+    text = "the agent refuses this proxy: ACL not found. It gets new intentions, but no instances or certificates"
+    eventually(lambda: problems(revoked.node, "revoked-sidecar-proxy"), [text].__eq__)
     (line,) = warnings(revoked.node, "revoked-sidecar-proxy")
     assert "ACL not found" in line
     assert "denied(" not in line

@@ -48,7 +48,9 @@ extension AgentCore {
         guard case .putService(let definition, _, false) = request else { return nil }
         let id = definition.effectiveID
         // A sidecar's port depends on the ports of all other services.
-        guard definition.sidecar.isEmpty, self.rows.sidecars(of: id).isEmpty else { return nil }
+        guard definition.sidecar.isEmpty, definition.kind != "connect-proxy", self.rows.sidecars(of: id).isEmpty else {
+            return nil
+        }
         var subjects: Set = [RowKey.service(id)]
         for check in self.rows.checks(of: id) { subjects.insert(.check(check.row.id)) }
         for check in definition.inlineChecks { subjects.insert(.check(check.effectiveID)) }
@@ -131,6 +133,10 @@ extension AgentCore {
         plain.id = id
         plain.checks = []
         plain.sidecar = []
+        // Files are applied one service after another, so two of them may exchange their ports.
+        if !configured, let text = self.rows.services.proxyPorts.conflict(of: plain, node: self.settings.address) {
+            throw .invalid(text)
+        }
         var changes: [RowChange] = []
         let old = self.rows.services[ByteKey(id)]
         // If the catalog has refused this registration, send it again. The caller gets the new result.

@@ -40,6 +40,7 @@ struct LocalServices: LocalTable {
     var changed: Set<ByteKey> = []
     /// How many services use each port.
     private var ports: [UInt32: Int] = [:]
+    private(set) var proxyPorts = ProxyPortIndex()
 
     subscript(id: ByteKey) -> LocalService? {
         get { self.all[id] }
@@ -52,6 +53,9 @@ struct LocalServices: LocalTable {
             self.sidecars.move(id, from: old?.owner, to: new?.owner)
             if let port = old?.definition.port { self.ports[port] = self.ports[port].flatMap { $0 > 1 ? $0 - 1 : nil } }
             if let port = new?.definition.port { self.ports[port, default: 0] += 1 }
+            if old?.definition != new?.definition {
+                self.proxyPorts.replace(old?.definition, with: new?.definition, at: id)
+            }
         }
     }
 

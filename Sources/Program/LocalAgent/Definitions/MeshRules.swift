@@ -165,6 +165,6 @@ extension ServiceDefinition {
         return MeshRules(
             kind: self.kind, port: self.port, socketPath: self.socketPath, proxyJSON: self.proxyJSON,
             connectJSON: self.connectJSON, hasSidecar: !self.sidecar.isEmpty
-        ).problem
+        ).problem ?? ProxyPorts(self).conflict
     }
 }

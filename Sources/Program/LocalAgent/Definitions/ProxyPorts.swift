@@ -1,0 +1,114 @@
+import APIModel
+import JSON
+import Units
+
+/// A port at which a sidecar or its service listens. Whichever program binds a port first gets the calls. So if two need the same one,
+/// the callers of a service could reach one of its upstreams.
+struct ProxyPort: Sendable {
+    var address: String
+    var port: Int
+    /// For error texts.
+    var user: String
+    /// True for an upstream and an exposed path. False for the ports at which callers of the mesh arrive.
+    var isAdded: Bool = false
+
+    /// Nil unless connections for one can reach the other.
+    func conflict(with other: ProxyPort) -> String? {
+        let isLocal: (String) -> Bool = { $0.hasPrefix("127.") || $0 == "::1" }
+        let isAll: (String) -> Bool = { $0 == "0.0.0.0" || $0 == "::" }
+        // A service at another address may be on another machine.
+        let overlaps: Bool =
+            self.address == other.address || isAll(self.address) && isLocal(other.address)
+            || isAll(other.address) && isLocal(self.address)
+        guard overlaps, self.port == other.port, self.isAdded != other.isAdded else { return nil }
+        return "\(self.user) can't have the port \(self.port), because \(other.user) has it: choose another one"
+    }
+}
+
+/// The ports of one sidecar's registration. None for other services.
+struct ProxyPorts: Sendable {
+    private(set) var all: [ProxyPort] = []
+    /// The registered address, or "". Nil if the registration sets `bind_address` or `bind_port`, as for a network of its own.
+    private(set) var host: String?
+
+    init(_ definition: ServiceDefinition) {
+        guard definition.kind == "connect-proxy" else { return }
+        let proxy = ProxyBlock(stored: definition.proxyJSON)
+        let (id, config): (String, [String: JSONValue]) = (definition.effectiveID, proxy.config)
+        if config["bind_address"] == nil, config["bind_port"] == nil { self.host = definition.address }
+        let address: String = listeningAddress(config["bind_address"]?.text ?? definition.address) ?? "0.0.0.0"
+        if proxy.localServiceSocketPath.isEmpty {
+            let local: String = proxy.localServiceAddress.isEmpty ? "127.0.0.1" : proxy.localServiceAddress
+            for port in [proxy.localServicePort] + proxy.localServicePorts.map(\.port) {
+                self.all.append(
+                    ProxyPort(
+                        address: listeningAddress(local) ?? local, port: port,
+                        user: "the service \(proxy.destinationServiceName)"))
+            }
+        }
+        // A `bind_port` replaces the registered port.
+        if config["bind_port"] == nil {
+            self.all.append(ProxyPort(address: address, port: Int(definition.port), user: "the sidecar \(id)"))
+        }
+        for path in proxy.expose.paths {
+            self.all.append(
+                ProxyPort(
+                    address: address, port: path.listenerPort, user: "the exposed path \(path.path) of \(id)",
+                    isAdded: true))
+        }
+        for upstream in proxy.upstreams where upstream.localBindSocketPath.isEmpty {
+            let bound: String =
+                listeningAddress(upstream.localBindAddress.isEmpty ? "127.0.0.1" : upstream.localBindAddress) ?? ""
+            let user: String = "the upstream \(upstream.destinationName) of \(id)"
+            self.all.append(ProxyPort(address: bound, port: upstream.localBindPort, user: user, isAdded: true))
+        }
+    }
+
+    /// The first conflict within the registration.
+    var conflict: String? {
+        let needed: [Int: [ProxyPort]] = Dictionary(grouping: self.all.filter { !$0.isAdded }, by: \.port)
+        return self.all.lazy.compactMap { one in needed[one.port]?.lazy.compactMap(one.conflict).first }.first
+    }
+}
+
+/// The ports of all sidecars that have no network of their own.
+struct ProxyPortIndex: Sendable {
+    private struct Key: Hashable {
+        var host: String
+        var port: Int
+        var isAdded: Bool
+    }
+
+    private var users: [Key: [ByteKey: ProxyPort]] = [:]
+
+    mutating func replace(_ old: ServiceDefinition?, with new: ServiceDefinition?, at id: ByteKey) {
+        for (definition, isNew) in [(old, false), (new, true)] {
+            guard let ports = definition.map(ProxyPorts.init), let host = ports.host else { continue }
+            for one in ports.all {
+                let key = Key(host: host, port: one.port, isAdded: one.isAdded)
+                self.users[key, default: [:]][id] = isNew ? one : nil
+                if self.users[key]?.isEmpty == true { self.users[key] = nil }
+            }
+        }
+    }
+
+    /// The first conflict of a registration with another one.
+    /// - Parameter node: the address of this node. A sidecar with another address has a network of its own.
+    func conflict(of definition: ServiceDefinition, node: String) -> String? {
+        let (ports, hosts): (ProxyPorts, [String]) = (ProxyPorts(definition), ["", node])
+        guard let own = ports.host, hosts.contains(own) else { return nil }
+        for one in ports.all {
+            for host in hosts {
+                let others: [ByteKey: ProxyPort] =
+                    self.users[Key(host: host, port: one.port, isAdded: !one.isAdded)] ?? [:]
+                let found: [String] = others.filter { $0.key != ByteKey(definition.effectiveID) }.compactMap {
+                    one.conflict(with: $0.value)
+                }
+                if let text = found.min() {
+                    return text + ". If this sidecar has a network of its own, set bind_address in its Config"
+                }
+            }
+        }
+        return nil
+    }
+}
