@@ -2,7 +2,7 @@
 public enum SeraiVersion {
     /// The newest release in CHANGELOG.md. `+dev` marks a program that has changed since. The number after it rises
     /// when users have got such a program, so that `serai doctor` sees an unfinished upgrade.
-    public static let number: String = "0.6.0"
+    public static let number: String = "0.6.0+dev"
     /// The release of Consul that clients see.
     public static let ofConsul: String = "1.22.1"
     /// Each node writes its version under this key of its metadata. Releases up to 0.3.0 write none.
