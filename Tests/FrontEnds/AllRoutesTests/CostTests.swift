@@ -65,6 +65,8 @@ import Units
                     }
                     let before = all()
                     var costly = row.with("index=1&wait=1ms&" + (takesFilter ? "" : "no-") + Self.filters[0])
+                    // One key is so cheap that the event loop reads it.
+                    if row.route == "GET /v1/kv/*" { costly = costly.with("recurse") }
                     costly.body += String(repeating: " ", count: 20_000)
                     let head = try await world.send(costly, as: token, to: port)
                     #expect(!head.contains("Retry-After") || !head.contains(" 429 "), "\(row.route)")

@@ -106,19 +106,24 @@ struct SettingsTableTests {
     func aChangeKeepsConnectionsOrSaysSo(row: Row) throws {
         let values = [row.base, row.base.setting(row.path.split(separator: ".")[...], to: row.value)]
         let entries = try values.map { try ConfigEntry(reading: HCLValue(json: $0)) }
-        let sets = try values.map { value in
+        let snapshots = try values.map { value in
             var scene = SettingsScene(
                 #"{"Kind":"service-defaults","Name":"mail","Protocol":"tcp"}"#, HCLValue(json: value).json)
             scene.entries += row.context
             scene.blocks["mail"] = #"{"DestinationServiceName":"mail","LocalServicePort":25}"#
-            return try scene.snapshots().mapValues { try $0.resources().withGenerations() }
+            return try scene.snapshots()
         }
         for (old, new) in [(0, 1), (1, 0)] {
             var closed: [String] = []
-            for (proxy, before) in sets[old] {
+            for proxy in snapshots[old].keys {
                 var client = ListenerClient()
-                _ = try client.take(before)
-                closed += try client.take(try #require(sets[new][proxy])).replaced
+                var gates: [String: ConnectionGate] = [:]
+                for step in [old, new] {
+                    var snapshot = try #require(snapshots[step][proxy])
+                    gates = snapshot.gates(after: gates, origin: "1")
+                    snapshot.gateMarks = gates.mapValues(\.mark)
+                    closed += try client.take(snapshot.resources().withGenerations()).replaced
+                }
             }
             let warnings = ConfigEntry.interruptions(from: entries[old], to: entries[new])
             #expect(closed.isEmpty || !warnings.isEmpty, "\(closed)")
