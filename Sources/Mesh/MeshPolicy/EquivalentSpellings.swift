@@ -113,11 +113,16 @@ enum EquivalentSpellings {
 
     /// Matches a segment of dots that Envoy has not removed, because a parameter or a second escape hides it. A server
     /// may go up one level there.
-    static let hiddenDots =
-        ".*\(oneSlash)(?:\\.|\(escaped("2[eE]"))){1,2}(?:(?:\(oneSlash)|;|\(escaped("3[bB]"))|\(cut)).*)?"
+    static let hiddenDots = ".*\(dots)(?:(?:\(endOfDots)).*)?"
+    /// The same for a path with its query.
+    static let hiddenDotsInTarget: Expression? = Expression { "[^?]*\(dots)(?:(?:\(endOfDots)|\\?)\($0)*)?" }
+    private static let dots: String = "\(oneSlash)(?:\\.|\(escaped("2[eE]"))){1,2}"
+    private static let endOfDots: String = "\(oneSlash)|;|\(escaped("3[bB]"))|\(cut)"
 
     /// Matches a path or a request target whose segments differ between servers: some merge or decode these slashes.
     static let unclearSlashes: Expression? = Expression { "[^?]*(?://|\(escaped("(?:2[fF]|5[cC])")))\($0)*" }
+    /// Matches one of which some servers drop a part: a parameter, or what follows a cut.
+    static let unclearEnds: Expression? = Expression { "[^?]*(?:;|\(escaped("3[bB]"))|\(cut))\($0)*" }
 }
 
 /// For example `[cC]3`.

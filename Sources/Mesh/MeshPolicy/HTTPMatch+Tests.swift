@@ -9,8 +9,8 @@ extension HTTPMatch {
     func asWritten(_ normalization: RequestNormalization) -> RequestTest? {
         guard let path = self.path.asWritten else { return nil }
         var tests = [path]
-        if self.path.dependsOnSegments {
-            guard let unclear = EquivalentSpellings.unclearSlashes else { return nil }
+        for unclear in self.path.unclearForms {
+            guard let unclear else { return nil }
             tests.append(.not(.path(.expression(unclear))))
         }
         for header in self.headers {
@@ -57,15 +57,20 @@ extension PathMatch {
         }
     }
 
-    /// True if a path may match as it was sent, but not with its slashes merged or decoded. `/users/[^/]+` matches
-    /// `/users/a%2Fdelete`. An expression that spells such slashes means them, and one like `/v[0-9]+/users/.*` is a prefix.
-    var dependsOnSegments: Bool {
-        guard case .regex(let text) = self else { return false }
-        return Self.indifferentExpression?.pattern.matches(in: text) != true
+    /// The paths that may match as they were sent, but not as a service reads them. `/users/[^/]+` matches `/users/a%2Fdelete`,
+    /// and `/.*\.css` matches `/admin;.css`. An expression that spells such a form means it.
+    var unclearForms: [Expression?] {
+        guard case .regex(let text) = self, Self.likePrefix?.pattern.matches(in: text) != true else { return [] }
+        let forms: [Expression?] = [EquivalentSpellings.unclearSlashes, EquivalentSpellings.unclearEnds]
+        return zip(forms, Self.spellingForms).filter { $1?.pattern.matches(in: text) != true }.map(\.0)
     }
 
-    private static let indifferentExpression: Expression? = Expression(
-        #".*(?://|%2[fF]|%5[cC]).*|\^?(?:[\w/~+-]|\\[.dw-]|\[[\w-]+\])*(?:\.\*|\(/\.\*\)\?)\$?"#)
+    /// Matches expressions like `/v[0-9]+/users/.*`.
+    private static let likePrefix: Expression? = Expression(
+        #"\^?(?:[\w/~+-]|\\[.dw-]|\[[\w-]+\])*(?:\.\*|\(/\.\*\)\?)\$?"#)
+    private static let spellingForms: [Expression?] = [
+        Expression(".*(?://|%2[fF]|%5[cC]).*"), Expression(".*(?:;|%3[bBfF]|%23|%00).*"),
+    ]
 
     fileprivate var inAnyReading: RequestTest? {
         guard let asWritten else { return nil }

@@ -45,8 +45,14 @@ def test_a_service_gets_its_path_as_sent_and_no_spelling_passes_a_permission(mes
         "/a/..%2Fadmin",
         "/a%2F%2e%2e%2fadmin",
         "/users/ann%2Fdelete",
+        "/users/ann;delete",
     ]:
         assert web.call("api", path).status == 403, path
+    route = {"Match": {"HTTP": {"PathPrefix": "/docs/"}}, "Destination": {"PrefixRewrite": "/public/"}}
+    mesh.write({"Kind": "service-router", "Name": "api", "Routes": [route]})
+    mesh.allow("web", "api")
+    eventually(lambda: [web.call("api", path).text for path in ("/admin", "/docs/a")], ["/admin", "/public/a"].__eq__)
+    assert web.call("api", "/docs/..%2Fsecret").status == 403
 
 
 def test_requests_go_around_programs_that_restart_in_turn(mesh):
@@ -196,7 +202,10 @@ def test_a_sidecar_gets_no_port_that_its_service_needs(cluster):
             "Connect": {"SidecarService": {"Proxy": {"Config": config}, "Check": {"TTL": "1h"}}},
         }
         assert cluster.agent().ask("/v1/agent/service/register", "PUT", db | fields).status == status
-    for name in ("web", "db"):
+    # An automatic port is not one of an upstream.
+    assert register(Upstreams=upstream(21001)).ok
+    cluster.agent().put("/v1/agent/service/register", {"Name": "cart", "Port": 8081, "Connect": {"SidecarService": {}}})
+    for name in ("web", "db", "cart"):
         cluster.agent().put(f"/v1/agent/service/deregister/{name}")
 
 
@@ -230,3 +239,13 @@ def test_only_the_operator_takes_a_service_away_from_a_shared_guard(cluster, mes
     assert node.ask("/v1/config/service-defaults/api", "DELETE", token=owner).status == 403
     assert write("tcp", cluster.token('mesh = "write"\nservice "api" { policy = "write" }')) == 200
     assert write("tcp") == 200
+
+
+def test_a_registration_does_not_take_a_service_away_from_a_shared_guard(mesh):
+    _, web = pair(mesh, proxy={"Config": {"protocol": "tcp"}})
+    script = {"Listener": "inbound", "Script": "function envoy_on_request() end"}
+    guard = {"Name": "builtin/lua", "Required": True, "Arguments": script}
+    mesh.write({"Kind": "proxy-defaults", "Name": "global", "Config": {"protocol": "http"}, "EnvoyExtensions": [guard]})
+    eventually(lambda: web.call("api").status == 503)
+    mesh.write({"Kind": "service-defaults", "Name": "api", "Protocol": "tcp"})
+    web.reaches("api")

@@ -5,8 +5,10 @@
 DENY_STEPS sets the length of each sequence.
 """
 
+import base64
 import contextlib
 import itertools
+import json
 import os
 import random
 import socket
@@ -102,7 +104,8 @@ class Scene:
             self.id, self.faults = "exit", ["deregister", "restart"]
         else:
             program = {"envoy": True, "built-in": False}.get(proxy) if proxy[0] != "1" else find_envoy(proxy)
-            mesh.sidecar(mesh.register("feed", Port=port, Check=None), envoy=program, token=self.token).wait()
+            self.envoy = mesh.sidecar(mesh.register("feed", Port=port, Check=None), envoy=program, token=self.token)
+            self.envoy.wait()
             self.id, self.faults = "feed-sidecar-proxy", ["end token", "deregister", "restart"]
         self.address = self.node.host, self.node.get(f"/v1/agent/service/{self.id}")["Port"]
         self.server_name = "feed.default.dc1.internal." + self.node.get("/v1/connect/ca/roots")["TrustDomain"]
@@ -261,6 +264,35 @@ def test_an_ended_token_gets_no_key_and_starts_no_proxy(cluster, mesh, is_new_to
         lambda: api.node.serai("connect", "status").stdout, lambda text: "refuses" in text and "It gets" not in text
     )
     assert "ACL not found" in status
+
+
+def test_an_ended_token_gets_a_deny_but_no_secret_of_a_provider(cluster, mesh):
+    def provide(key):
+        keys = json.dumps({"keys": [{"kty": "oct", "alg": "HS256", "k": key * 44}]}).encode()
+        local = {"Local": {"JWKS": base64.b64encode(keys).decode()}}
+        mesh.write({"Kind": "jwt-provider", "Name": "login", "JSONWebKeySet": local})
+
+    def permit(shop):
+        guarded = {"Action": "allow", "HTTP": {"PathExact": "/"}, "JWT": {"Providers": [{"Name": "login"}]}}
+        sources = [{"Name": "web", "Permissions": [guarded]}, {"Name": "shop", "Action": shop}]
+        mesh.write(
+            {"Kind": "service-intentions", "Name": "feed", "Sources": [*sources, {"Name": "sh", "Action": "allow"}]}
+        )
+        scene.rules = {"shop": shop, "sh": "allow"}
+        scene.check()
+
+    cluster.expect("refused a proxy", "ACL not found", "may still enforce old intentions")
+    with feed("http") as port:
+        scene = Scene(mesh, "http", "envoy", port)
+        provide("a")
+        permit("allow")
+        reloads = "extension_config_discovery.http_filter.tokens_public_listener.config_reload"
+        before = eventually(lambda: scene.envoy.stat(reloads))
+        scene.hold()
+        scene.strike("end token")
+        provide("b")
+        permit("deny")
+        assert scene.envoy.stat(reloads) == before
 
 
 def test_only_the_key_of_a_service_reads_its_rules_without_a_token(cluster, mesh, folder):

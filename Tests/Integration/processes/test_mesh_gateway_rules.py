@@ -113,6 +113,31 @@ def test_no_spelling_of_a_guarded_path_gets_through_an_open_rule(mesh, visit):
     assert [visit("b", "/users/ann%2Fdelete").status, visit("c", "/open/..%2Fadmin").status] == [403, 403]
 
 
+def test_a_rewrite_is_no_way_to_a_guarded_path_or_out_of_its_folder(mesh, visit):
+    def rewriting(prefix, new, **filters):
+        filters["URLRewrite"] = {"Path": new}
+        return {"Matches": [path("prefix", prefix)], "Filters": filters, "Services": SHOP}
+
+    mesh.write(route("a", rewriting("/api/admin", "/admin", JWT=JWT), rewriting("/api", "/")))
+    mesh.write(route("b", rewriting("/", "/public/")))
+    styles = {"Matches": [path("regex", r"/.*\.css")], "Services": SHOP}
+    mesh.write(route("c", styles, {"Filters": {"JWT": JWT}, "Services": SHOP}))
+    honest = [
+        ("a", "/api/a%2Fb", "/a%2Fb"),
+        ("b", "/a%2F.git?next=/../b", "/public/a%2F.git?next=/../b"),
+        ("c", "/a.css?v=1;2", "/a.css?v=1;2"),
+    ]
+    for host, target, seen in honest:
+        eventually(lambda host=host, target=target: visit(host, target).text, seen.__eq__)
+    evasive = [("a", f"/api{one}admin") for one in ["", "/", "//", "/%2F", "%2F", "/a/..%2F"]]
+    evasive += [("b", one) for one in ["/..%2Fsecret", "/a%2F..?q", "/%252e%252e/secret"]]
+    evasive += [("c", f"/admin{one}.css") for one in [";", "%3B", "%3F", "%23"]]
+    assert [one for one in evasive if visit(*one).status != 403] == []
+    # Newer versions of Envoy resolve these dots before the rewrite.
+    answer = visit("b", "/..;/secret")
+    assert answer.status == 403 or answer.text == "/public/secret"
+
+
 def test_a_rule_without_a_token_passes_a_guarded_one_only_as_in_consul(mesh, visit, warnings):
     def rules(guarded, other):
         return {"Matches": [guarded], "Filters": {"JWT": JWT}, "Services": SHOP}, {"Matches": [other], "Services": SHOP}

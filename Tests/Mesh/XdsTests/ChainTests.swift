@@ -30,6 +30,7 @@ struct ChainTests {
 
     private func routes(_ set: ResourceSet) throws -> [EnvoyRoute] {
         let all = try set.read(.route, "api", as: EnvoyRouteConfiguration.self).virtualHosts.flatMap(\.routes)
+            .filter { $0.directResponse.status == 0 }
         // Each second one is for WebSockets.
         for (sockets, requests) in stride(from: 0, to: all.count, by: 2).map({ (all[$0], all[$0 + 1]) }) {
             #expect(sockets.match.headers.first?.name == "upgrade")

@@ -17,11 +17,33 @@ extension RouteMatch {
         return match
     }
 
-    /// Those of its requests that may not match once their slashes are merged or decoded. Nil if there are none.
-    public var withUnclearSlashes: RouteMatch? {
-        guard self.pathMatch.dependsOnSegments else { return nil }
+    /// Those of its requests that may not match as a service reads them.
+    public var unclear: [RouteMatch] { self.pathMatch.unclearForms.map(self.narrowed) }
+
+    public var withHiddenDots: RouteMatch { self.narrowed(to: EquivalentSpellings.hiddenDotsInTarget) }
+
+    /// The requests that the rewrite of another rule turns into those of this match, although they lack a slash. With `/api` to `/`,
+    /// `/apiadmin` and `/api/admin` both become `/admin`.
+    /// - Parameter prefixes: those that are rewritten.
+    public func withoutSlash(after prefixes: Set<String>) -> [RouteMatch] {
+        let (text, make): (String, (String) -> Path)
+        switch self.path {
+        case .exact(let path): (text, make) = (path, Path.exact)
+        case .prefix(let path): (text, make) = (path, Path.prefix)
+        case nil, .regex: return []
+        }
+        return text.indices.dropLast().filter { text[$0] == "/" && prefixes.contains(String(text[..<$0])) }.map {
+            var joined: String = text
+            joined.remove(at: $0)
+            var match: RouteMatch = self
+            match.path = make(joined)
+            return match
+        }
+    }
+
+    private func narrowed(to target: Expression?) -> RouteMatch {
         var match: RouteMatch = self
-        match.headers.append(Test(name: ":path", value: .regex(Self.unclearSlashes)))
+        match.headers.append(Test(name: ":path", value: .regex(target?.text ?? ".*")))
         return match
     }
 

@@ -99,7 +99,7 @@ extension ResourceSet {
         var set = ResourceSet()
         set[.listener] = self[.listener].filter { $0.key.hasPrefix(prefix) }
         set[.route] = self[.route].filter { $0.key.hasPrefix(prefix) }
-        set[.filter] = self[.filter]
+        set[.filter] = self[.filter].filter { !$0.value.needsValidToken }
         set[.cluster] = self[.cluster].filter { $0.key.hasPrefix("local_") }
         set[.secret] = self[.secret].filter { name, _ in
             name == MeshName.roots || name.hasPrefix(MeshName.callersPrefix) || name.hasPrefix(MeshName.peerRootsPrefix)

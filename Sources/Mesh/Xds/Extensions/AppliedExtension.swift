@@ -18,9 +18,10 @@ struct AppliedExtension {
 
     init(_ source: EnvoyExtension, at proxy: ProxySnapshot) {
         (self.source, self.problem) = (source, source.problem)
-        // A script for the whole mesh is not meant for its databases.
+        // A script for the whole mesh is not meant for its databases. A registration alone can't make a service one of those.
+        let isHTTP: Bool = proxy.spokenProtocol.isHTTP || proxy.settings.protocol.isHTTP
         let isMeant: Bool =
-            source.isInbound && proxy.registration.kind == .sidecar && (!source.isShared || proxy.spokenProtocol.isHTTP)
+            source.isInbound && proxy.registration.kind == .sidecar && (!source.isShared || isHTTP)
         self.closesTCP = source.kind == .authorization || source.isRequired && isMeant
         switch source.target {
         case nil: break
@@ -97,6 +98,7 @@ struct AppliedExtension {
         let clusters: [String] = self.cluster.map { [$0] } ?? []
         set.insert(.filter, try EncodedResource(resource.name, resource, clusters: clusters))
         set[.filter][resource.name]?.addPlainer(plain)
+        set[.filter][resource.name]?.needsValidToken = !self.source.isInbound
         filters.insert(filter, at: max(first, min(self.place(among: filters) ?? .max, filters.count - 1)))
     }
 

@@ -56,6 +56,7 @@ extension ProxySnapshot {
             host.routes = self.redirectsToHTTPS(host.domains)
             let all: [APIGateway.Route] = settings.routes + settings.inherited
             let routes: [UpstreamRouting.Route] = all.map { self.route($0) }
+            let rewritten: Set<String> = Set(routes.compactMap(\.prefixRewrittenToFolder))
             if !all.allSatisfy(\.match.takesAllPaths) { host.routes.append(EnvoyRoute(refusing: .hiddenDots)) }
             for (written, (route, rivals)) in zip(all, zip(routes, Self.laterTokens(all, routes))) {
                 clusters.formUnion(route.legs.map(\.cluster))
@@ -65,12 +66,13 @@ extension ProxySnapshot {
                     for place in messages.indices { messages[place].typedPerFilterConfig = settings }
                 }
                 // The service may read a path as one of another rule, which demands another token.
-                if rivals.contains(where: { $0 != nil }), let unclear = route.match.withUnclearSlashes {
-                    host.routes.append(EnvoyRoute(refusing: unclear))
+                if rivals.contains(where: { $0 != nil }) {
+                    host.routes += route.match.unclear.map(EnvoyRoute.init(refusing:))
                 }
                 host.routes += messages
-                if written.token != nil, !rivals.isEmpty, route.prefixRewrite.isEmpty, !route.match.takesAllPaths {
-                    host.routes.append(EnvoyRoute(refusing: route.match.inAnySpelling))
+                if written.token != nil, !rivals.isEmpty, !route.match.takesAllPaths {
+                    let spelled: [RouteMatch] = [route.match] + route.match.withoutSlash(after: rewritten)
+                    host.routes += spelled.map { EnvoyRoute(refusing: $0.inAnySpelling) }
                 }
             }
             return host
@@ -131,11 +133,14 @@ extension ProxySnapshot {
     }
 }
 
-extension EnvoyRoute {
-    fileprivate init(refusing match: RouteMatch) {
-        self.init()
-        self.match.add(match)
-        self.directResponse.status = 403
+extension UpstreamRouting.Route {
+    /// Its prefix, if a rewrite can make a segment of the bytes after that.
+    fileprivate var prefixRewrittenToFolder: String? {
+        let replacements: [String] = [self.prefixRewrite] + self.legs.map(\.prefixRewrite)
+        guard case .prefix(let prefix)? = self.match.path, replacements.contains(where: { $0.hasSuffix("/") }) else {
+            return nil
+        }
+        return prefix
     }
 }
 

@@ -33,7 +33,8 @@ extension EnvoyRouteConfiguration {
     /// Lets the retries of all routes reach other zones.
     mutating func retryInOtherZones() throws {
         for host in self.virtualHosts.indices {
-            for route in self.virtualHosts[host].routes.indices {
+            for route in self.virtualHosts[host].routes.indices
+            where self.virtualHosts[host].routes[route].directResponse.status == 0 {
                 try self.virtualHosts[host].routes[route].route.retryPolicy.leaveTarget()
             }
         }
@@ -46,9 +47,12 @@ extension UpstreamRouting.Route {
         if self.legs.contains(where: { !["", self.prefixRewrite].contains($0.prefixRewrite) }) {
             return try self.messagesByLeg(crossing)
         }
-        return try self.match.confined(to: self.prefixRewrite).rewrites(to: self.prefixRewrite).flatMap {
+        let match: RouteMatch = self.match.confined(to: self.prefixRewrite)
+        let messages: [EnvoyRoute] = try match.rewrites(to: self.prefixRewrite).flatMap {
             try self.messages($0, crossing)
         }
+        // A service could read `/public/..%2Fsecret` as a path outside of the folder that the rewrite leads into.
+        return self.prefixRewrite.isEmpty ? messages : [EnvoyRoute(refusing: match.withHiddenDots)] + messages
     }
 
     /// Weighted clusters share one rewrite, so each leg gets its own routes. Envoy draws one number for a request and compares
@@ -90,6 +94,13 @@ extension UpstreamRouting.Route {
 }
 
 extension EnvoyRoute {
+    init(refusing match: RouteMatch) {
+        self.init()
+        self.match.prefix = "/"
+        self.match.add(match)
+        self.directResponse.status = 403
+    }
+
     fileprivate mutating func divide(among legs: [UpstreamRouting.Leg]) {
         if legs.count == 1, let leg = legs.first {
             self.requestHeadersToAdd = leg.requestHeaders.options

@@ -65,6 +65,8 @@ public struct EncodedResource: Sendable {
     var namesFiles = false
     /// True for a cluster that the proxy refuses until some files exist on its machine.
     var awaitsFiles: Bool = false
+    /// True for a filter that only a stream with a valid token gets: it has a secret key, or is not about inbound calls.
+    var needsValidToken: Bool = false
     /// True for a cluster whose addresses the proxy looks up.
     public var namesHosts: Bool = false
     /// The same resource without settings that the proxy or its machine may not allow. A client that refuses the normal

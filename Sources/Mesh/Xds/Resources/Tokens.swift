@@ -91,6 +91,9 @@ extension EnvoyJwtAuthentication {
     fileprivate func discovered(route: String, _ set: inout ResourceSet) throws -> EnvoyHttpFilter {
         let filter = try EnvoyHttpFilter(MeshName.tokens(route: route), self, discoveredIn: &set)
         set[.filter][filter.name]?.addPlainer(try .filter(filter.name, EnvoyJwtAuthentication()))
+        set[.filter][filter.name]?.needsValidToken = Set(self.providers.values.map(\.localJwks.inlineString)).contains {
+            TokenProvider.keys(in: $0).contains { $0["kty"] == "oct" }
+        }
         return filter
     }
 

@@ -172,7 +172,10 @@ extension AgentCore {
         guard let range = self.settings.sidecarPorts else { throw SidecarDefaults.noPort }
         let old = self.rows.services[ByteKey(id)]?.definition.port ?? 0
         if range.contains(old) { return old }
-        guard let free = range.first(where: { !self.rows.services.uses(port: $0) }) else {
+        let free: UInt32? = range.first { [services = self.rows.services] port in
+            !services.uses(port: port) && !services.proxyPorts.hasAdded(port: port, node: self.settings.address)
+        }
+        guard let free else {
             throw .invalid(
                 "Invalid SidecarService: no port provided for sidecar_service and none left in the configured range "
                     + "[\(range.lowerBound), \(range.upperBound)]")

@@ -92,6 +92,11 @@ struct ProxyPortIndex: Sendable {
         }
     }
 
+    /// True if an upstream or an exposed path has the port in the network of this node.
+    func hasAdded(port: UInt32, node: String) -> Bool {
+        ["", node].contains { self.users[Key(host: $0, port: Int(port), isAdded: true)] != nil }
+    }
+
     /// The first conflict of a registration with another one.
     /// - Parameter node: the address of this node. A sidecar with another address has a network of its own.
     func conflict(of definition: ServiceDefinition, node: String) -> String? {

@@ -65,10 +65,10 @@ def hides_dots(path: str) -> bool:
 
 
 def is_unclear(http: Block, path: str) -> bool:
-    """True if an expression may cease to match when slashes are merged or decoded. One like a prefix does not."""
+    """True if an expression may cease to match as a service reads the path. One like a prefix does not."""
     # Differs: `//` and `%2F` in paths
     is_like_prefix = re.fullmatch(r"([\w/+]|\[[\w-]+\])*\.\*", http.get("PathRegex") or ".*")
-    return not is_like_prefix and ("//" in path or "%2F" in path)
+    return not is_like_prefix and any(part in path for part in ("//", "%2F", ";"))
 
 
 def rewritten(http: Block, new: str, call: Call) -> Call:

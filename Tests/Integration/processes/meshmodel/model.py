@@ -173,6 +173,10 @@ def leaving(route: Route, leg: Leg, call: Call) -> Call:
 def forwarded(near: Entries, far: Entries, route: Route, call: Call, asked: tuple[str, ...], host: Block) -> list[Way]:
     ways: list[Way] = []
     for leg in route.legs:
+        # Differs: `//` and `%2F` in paths
+        if leg.rewrite and hides_dots(call.path):
+            ways.append(Way(leg.share, {Outcome(DENIED, asked=asked)}))
+            continue
         sent = changed(leaving(route, leg, call), at(host, "RequestHeaders"))
         levels = *leg.response, at(host, "ResponseHeaders")
         mark = changed(call.but(headers=()), *levels).header("x-mark") or ""
@@ -210,13 +214,8 @@ def chosen(entries: Entries, call: Call) -> gateways.Choice | int:
     for place, one in enumerate(choices):
         if matches(one.http, call):
             return DENIED if is_unclear(one.http, call.path) and any(rivals(place)) else one
-        services = at(one.rule, "Services")
-        rewrites = any(
-            at(block, "Filters", "URLRewrite", "Path")
-            for block in [one.rule, *(services if len(services) == 1 else [])]
-        )
         fits = any(matches(one.http, call.but(path=path)) for path in readings(one.http, call.path))
-        if fits and one.demand and not rewrites and rivals(place):
+        if fits and one.demand and rivals(place):
             return DENIED
     return 404
 
