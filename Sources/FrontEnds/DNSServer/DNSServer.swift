@@ -196,7 +196,7 @@ public final class DNSServer: Sendable {
                         })
                 }
             }
-            .bind(host: self.listener.host, port: self.listener.port).get()
+            .bind(to: SocketAddress(ipAddress: self.listener.host, port: self.listener.port)).get()
     }
 }
 

@@ -18,7 +18,8 @@ extension ServerBootstrap {
 
     func bind(to address: ProxyDefinition.Address) async throws -> any Channel {
         switch address {
-        case .port(let host, let port): try await self.bind(host: ListeningHosts.of(host), port: port).get()
+        case .port(let host, let port):
+            try await self.bind(to: SocketAddress(listeningAt: ListeningHosts.of(host), port: port)).get()
         case .socket(let path):
             try await self.bind(unixDomainSocketPath: path, cleanupExistingSocketFile: true).get()
         }

@@ -60,7 +60,7 @@ public final class WebServer: Sendable {
 
     /// Begins to serve. Only `run` stops the server.
     /// - Parameters:
-    ///   - host: nil for all addresses of both families.
+    ///   - host: an IP address, or nil for all addresses of both families.
     ///   - port: 0 for any free one.
     public init(
         host: String? = nil, port: Int, tls: TLS? = nil, limits: Limits = Limits(), logger: Logger,
@@ -75,7 +75,7 @@ public final class WebServer: Sendable {
                     try WebServer.prepare(channel, tls: tls, clients: clients, handler: handler)
                 }
             }
-            .bind(host: host ?? ListeningHosts.of("0.0.0.0"), port: port).get()
+            .bind(to: SocketAddress(ipAddress: host ?? ListeningHosts.of("0.0.0.0"), port: port)).get()
         self.listener = listener
         self.clients = clients
         self.port = listener.localAddress?.port ?? port

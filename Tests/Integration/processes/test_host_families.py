@@ -45,6 +45,20 @@ def test_with_only_ipv6_nodes_need_no_address_in_their_configuration(folder, env
         eventually(lambda: mesh.call(web, "http://api.virtual.consul/").text, "api".__eq__)
 
 
+def test_with_ipv6_only_at_loopback_all_addresses_can_be_bound(folder):
+    cluster = Machines(folder, Setting(servers=1, agents=1), families=(4,))
+    node = cluster.agents[0]
+    node.config |= {"client_addr": "0.0.0.0"}
+    with cluster:
+        # A link-local address would count as one of IPv6.
+        with node.inside():
+            ip("address flush scope link")
+        node.stop()
+        node.start()
+        for name in ("https", "dns", "grpc_tls"):
+            socket.create_connection((node.host, node.port(name)), 5).close()
+
+
 @pytest.mark.parametrize("proxy", ["envoy", "built-in"])
 def test_with_both_families_each_port_and_each_name_answers_in_both(folder, envoy, proxy):
     cluster = Machines(folder, Setting(servers=1, agents=2), families=(4, 6))

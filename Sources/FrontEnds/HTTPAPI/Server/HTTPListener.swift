@@ -154,7 +154,7 @@ public final class HTTPListener: Sendable {
                 }
             }
         switch self.address {
-        case .host(let host, let port): return try await bootstrap.bind(host: host, port: port).get()
+        case .host(let host, let port): return try await bootstrap.bind(to: .init(listeningAt: host, port: port)).get()
         case .inherited(let descriptor): return try await bootstrap.withBoundSocket(descriptor).get()
         case .socket(let path, _):
             return try await bootstrap.bind(unixDomainSocketPath: path, cleanupExistingSocketFile: true).get()
