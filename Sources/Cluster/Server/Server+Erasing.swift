@@ -11,13 +11,16 @@ import Threads
 import Units
 
 extension Server {
-    /// Removes from the log, the snapshots and the journal what is left of the values that were erased up to this entry.
-    public func removeTraces(through index: LogIndex) async throws {
+    /// Removes from the log and the snapshots what is left of the values that were erased up to this entry.
+    public func removeTracesFromLog(through index: LogIndex) async throws {
         let snapshots: SnapshotStore = self.snapshotLoop.store
         // The older snapshot makes room for the new one.
         try await self.files.run { try snapshots.remove(before: index) }
         if try await !self.rewriteLog(without: index) { try await self.replaceLogBySnapshot(through: index) }
         try await self.files.run { try snapshots.remove(before: index) }
+    }
+
+    public func removeTracesFromJournal() async throws {
         guard try await self.journal.removeTraces() else {
             throw ClusterError.refused(.failed, "the journal can't be written now")
         }

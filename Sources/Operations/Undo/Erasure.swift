@@ -49,6 +49,11 @@ extension Erasure {
         self.init(orders.compactMap { Erasure($0) }.flatMap(\.selectors))
     }
 
+    /// True while the state keeps an old value of a chosen key, for the repetition of a transaction that has read it.
+    public func isHeldByResults(of state: Registry) -> Bool {
+        state.keysWithOldValuesInResults.contains { key in self.selectors.contains { $0.chooses(key: key.bytes[...]) } }
+    }
+
     /// Makes a copy of an earlier state for a backup. Each chosen record gets its present value, or goes if it has none.
     /// - Returns: nil if the state has no old values of these records.
     public func applied(to former: Registry, present: Registry) throws -> Registry? {

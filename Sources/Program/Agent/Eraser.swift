@@ -15,6 +15,10 @@ final class Eraser: Sendable {
     private struct State {
         /// The index of the last order that is carried out. Nil until `record` is read.
         var done: UInt64?
+        /// The last order for which the log was written anew. That holds up writes, so a later failure must not repeat it.
+        var doneInLog: UInt64?
+        /// True if the result of a transaction had an erased value when all else was done.
+        var isHeld: Bool = false
         var failure: (order: UInt64, reason: String)?
     }
 
@@ -24,6 +28,11 @@ final class Eraser: Sendable {
     private let state: Mutex<State> = Mutex(State())
 
     private static let backoff = Backoff(from: .seconds(1), to: .seconds(20), jitter: 0)
+
+    private static let heldByResult: ClusterError = .refused(
+        .failed,
+        "the result of a transaction has one, until the node that sent it writes again or is silent for an hour. "
+            + "Repeat this command at that node")
 
     init(_ server: Server, in dataDirectory: String, logger: Logger) {
         (self.server, self.dataDirectory, self.logger) = (server, dataDirectory, logger)
@@ -62,10 +71,21 @@ final class Eraser: Sendable {
         let text: String? = try await Self.blocking { OpenFile.text(of: self.record) }
         let done: UInt64 = text.flatMap { UInt64($0) } ?? 0
         if done == order { return }
+        let present: Registry = try await self.server.view(.stale, timeout: .seconds(10)).registry
+        let isHeld: Bool = try await Self.blocking {
+            Erasure(after: done < order ? done : 0, in: present)?.isHeldByResults(of: present) == true
+        }
+        let known: State = self.state.withLock { $0 }
+        if isHeld, known.isHeld, known.doneInLog == order { throw Self.heldByResult }
         // A follower that lacks the order when the leader's log loses it gets a snapshot, and drops all of its old values.
         try await Task.sleep(for: .milliseconds(300))
-        let present: Registry = try await self.server.view(.stale, timeout: .seconds(10)).registry
-        try await self.server.removeTraces(through: present.position(ofIndex: order))
+        if known.doneInLog != order || known.isHeld {
+            // The snapshots since the order have that result.
+            let last: LogIndex = known.isHeld ? present.appliedIndex : present.position(ofIndex: order)
+            try await self.server.removeTracesFromLog(through: last)
+            self.state.withLock { ($0.doneInLog, $0.isHeld) = (order, false) }
+        }
+        try await self.server.removeTracesFromJournal()
         try await Self.blocking { try self.removeCopies() }
         for occasion in [FormerStates.Occasion.restore, .replacement] {
             var states = FormerStates(self.server, in: self.dataDirectory)
@@ -74,6 +94,10 @@ final class Eraser: Sendable {
                 self.logger.warning(
                     "an earlier state is deleted, because it may have erased values", metadata: ["file": "\(path)"])
             }
+        }
+        if isHeld {
+            self.state.withLock { $0.isHeld = true }
+            throw Self.heldByResult
         }
         try await Self.blocking {
             try OpenFile.replace(self.record, by: Array("\(order)".utf8), via: self.record + ".tmp")

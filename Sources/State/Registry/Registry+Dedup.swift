@@ -131,6 +131,21 @@ extension Registry {
         self.clients.set(asked.client, window)
     }
 
+    /// The keys of which the kept result of a transaction has another value than the state.
+    public var keysWithOldValuesInResults: [ByteKey] {
+        var keys: [ByteKey] = []
+        for (_, hashed) in self.results.rows {
+            guard case .encoded(let bytes) = hashed.row, let result = try? LogResult(serializedBytes: bytes) else {
+                continue
+            }
+            for row in result.txn.rows where !row.kv.value.isEmpty {
+                let key = ByteKey(row.kv.key.array)
+                if self.kvEntry(key).value?.value != row.kv.value.array { keys.append(key) }
+            }
+        }
+        return keys
+    }
+
     /// True when further large results must not be kept.
     public var keepsEnoughResults: Bool { self.largeResultBytes >= Self.largestKeptResults.rawValue }
 

@@ -197,10 +197,7 @@ public final class JournalStorage {
     /// Writes the file anew. The copy passes through the write-ahead log.
     /// - Returns: false if that would take the room that the Raft log needs. Nothing has changed then.
     func rewrite() throws(SQLiteFailure) -> Bool {
-        let all: Int64 = try self.file.integer("PRAGMA page_count") ?? 0
-        let free: Int64 = try self.file.integer("PRAGMA freelist_count") ?? 0
-        let needed = UInt64(clamping: (all - free) * Int64(4096 + WALCheck.frameHeaderBytes))
-        if DiskSpace(of: self.file.path)?.canSpare(needed) == false { return false }
+        guard try self.file.hasRoomForCopy() else { return false }
         do throws(SQLiteFailure) {
             try self.file.execute("VACUUM")
             return true
@@ -381,4 +378,15 @@ public final class JournalStorage {
 extension DiskSpace {
     /// True if a server can write so many bytes, and its log still has room for the writes between two checkpoints.
     public func canSpare(_ bytes: UInt64) -> Bool { self.free >= bytes + (8 << 20) }
+}
+
+extension SQLiteFile {
+    /// True if `VACUUM` leaves the room that the Raft log needs. Its copy passes through the write-ahead log.
+    func hasRoomForCopy() throws(SQLiteFailure) -> Bool {
+        let all: Int64 = try self.integer("PRAGMA page_count") ?? 0
+        let free: Int64 = try self.integer("PRAGMA freelist_count") ?? 0
+        let size: Int64 = try self.integer("PRAGMA page_size") ?? 0
+        let needed = UInt64(clamping: (all - free) * (size + Int64(WALCheck.frameHeaderBytes)))
+        return DiskSpace(of: self.path)?.canSpare(needed) != false
+    }
 }

@@ -31,10 +31,17 @@ extension LogStorage {
     }
 
     /// Removed entries stay readable in the free parts of the file. This writes the file anew without them.
+    /// - Parameter sparingRoom: true throws `.diskFull` at once if the copy would take the room that new entries need.
     /// - Returns: false if the entries up to `through` are not removed yet. Nothing is done then.
-    public func erase(through: LogIndex) throws(StorageError) -> Bool {
+    public func erase(through: LogIndex, sparingRoom: Bool = false) throws(StorageError) -> Bool {
         try self.ensureUsable()
         guard self.position.first > through else { return false }
+        if sparingRoom {
+            let hasRoom: Bool = try self.guarded("measuring raft.db") { () throws(SQLiteFailure) in
+                try self.file.hasRoomForCopy()
+            }
+            guard hasRoom else { throw .diskFull }
+        }
         do throws(SQLiteFailure) {
             try self.file.execute("VACUUM")
         } catch {

@@ -4,6 +4,7 @@
 
 import gzip
 import os
+import pathlib
 import random
 
 import backups
@@ -18,11 +19,13 @@ def files_with(node, text):
     def has(file):
         try:
             content = file.read_bytes()
-        except (FileNotFoundError, IsADirectoryError):
+        except FileNotFoundError:
             return False
         return text in (gzip.decompress(content) if file.suffix == ".snap" else content)
 
-    return [str(file.relative_to(node.data)) for file in node.data.rglob("*") if has(file)]
+    # `rglob` fails if a running server removes a folder.
+    files = [pathlib.Path(place, name) for place, _, names in os.walk(node.data) for name in names]
+    return [str(file.relative_to(node.data)) for file in files if has(file)]
 
 
 def test_running_servers_lose_it_at_once_and_the_others_when_they_start(folder):
@@ -59,6 +62,22 @@ def test_running_servers_lose_it_at_once_and_the_others_when_they_start(folder):
         assert agent.ask("/v1/kv/only-before?raw").text == "precious"
         assert agent.ask("/v1/kv/db/password?raw").text == "new"
         assert agent.get("/v1/config/service-defaults/db")["Meta"] == {"key": "new"}
+
+
+def test_a_value_in_the_result_of_a_transaction_is_reported_and_goes_with_it(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 1)) as cluster:
+        cluster.expect("erased values are still in the files of this server")
+        agent, server = cluster.agent(), cluster.servers[0]
+        agent.put("/v1/kv/password", SECRET)
+        agent.put("/v1/txn", [{"KV": {"Verb": "set", "Key": "read"}}, {"KV": {"Verb": "get", "Key": "password"}}])
+        server.put("/v1/kv/password", "new")
+        server.put("/v1/kv/read", "new")
+        server.serai("kv", "history", "-erase", "read")
+        done = server.serai("kv", "history", "-erase", "password", check=False)
+        assert done.returncode == 1 and "the result of a transaction" in done.stderr
+        assert files_with(server, SECRET)
+        agent.put("/v1/kv/other", "1")
+        eventually(lambda: files_with(server, SECRET), lambda found: not found)
 
 
 def test_the_command_names_the_backups_that_have_it(folder):

@@ -154,7 +154,9 @@ final class StorageLoop: @unchecked Sendable {
                 self.compactThrough = max(self.compactThrough, through)
             case .erase(let through, let reply):
                 do throws(StorageError) {
-                    reply(self.isFull ? .failure(.diskFull) : .success(try storage.erase(through: through)))
+                    reply(
+                        self.isFull
+                            ? .failure(.diskFull) : .success(try storage.erase(through: through, sparingRoom: true)))
                 } catch .diskFull {
                     reply(.failure(.diskFull))
                 }
