@@ -70,19 +70,23 @@ public struct ACLRoutes {
                 .put, "/v1/acl/policy", AccessPolicyHandlers.create, of: .acl, needs: .single(.write, .acl),
                 traits: .sharedWrite),
             Route(
-                .put, "/v1/acl/policy/*", AccessPolicyHandlers.update, of: .acl, needs: .single(.write, .acl),
+                .put, "/v1/acl/policy/*", AccessPolicyHandlers.update, of: .acl, takes: .ifIndex,
+                needs: .single(.write, .acl),
                 traits: .sharedWrite),
             Route(
-                .delete, "/v1/acl/policy/*", AccessPolicyHandlers.delete, of: .acl, needs: .single(.write, .acl),
+                .delete, "/v1/acl/policy/*", AccessPolicyHandlers.delete, of: .acl, takes: .ifIndex,
+                needs: .single(.write, .acl),
                 traits: .sharedWrite),
             Route(
                 .put, "/v1/acl/role", AccessRoleHandlers.create, of: .acl, needs: .single(.write, .acl),
                 traits: .sharedWrite),
             Route(
-                .put, "/v1/acl/role/*", AccessRoleHandlers.update, of: .acl, needs: .single(.write, .acl),
+                .put, "/v1/acl/role/*", AccessRoleHandlers.update, of: .acl, takes: .ifIndex,
+                needs: .single(.write, .acl),
                 traits: .sharedWrite),
             Route(
-                .delete, "/v1/acl/role/*", AccessRoleHandlers.delete, of: .acl, needs: .single(.write, .acl),
+                .delete, "/v1/acl/role/*", AccessRoleHandlers.delete, of: .acl, takes: .ifIndex,
+                needs: .single(.write, .acl),
                 traits: .sharedWrite),
         ]
     }
@@ -112,9 +116,12 @@ public struct ACLRoutes {
             Route(.put, "/v1/acl/auth-method/*", self.authMethods.write, of: .acl, needs: .single(.write, .acl)),
             Route(.delete, "/v1/acl/auth-method/*", self.authMethods.delete, of: .acl, needs: .single(.write, .acl)),
             Route(.put, "/v1/acl/binding-rule", BindingRuleHandlers.create, of: .acl, needs: .single(.write, .acl)),
-            Route(.put, "/v1/acl/binding-rule/*", BindingRuleHandlers.update, of: .acl, needs: .single(.write, .acl)),
             Route(
-                .delete, "/v1/acl/binding-rule/*", BindingRuleHandlers.delete, of: .acl, needs: .single(.write, .acl)),
+                .put, "/v1/acl/binding-rule/*", BindingRuleHandlers.update, of: .acl, takes: .ifIndex,
+                needs: .single(.write, .acl)),
+            Route(
+                .delete, "/v1/acl/binding-rule/*", BindingRuleHandlers.delete, of: .acl, takes: .ifIndex,
+                needs: .single(.write, .acl)),
         ]
     }
 

@@ -58,8 +58,9 @@ struct MetricsHandlers {
     }
 
     private func write(_ metrics: [Metric], over seconds: Double, _ writer: inout JSONWriter) {
+        let now = CivilTime(secondsSince1970: HTTPDate.now)
         writer.object { writer in
-            writer.field("Timestamp", HTTPDate.goText(second: HTTPDate.now))
+            writer.field("Timestamp", "\(now.dateText) \(now.clockText) +0000 UTC")
             writer.array("Gauges", metrics.indices) { if metrics[$1].kind == .gauge { self.gauge(metrics[$1], &$0) } }
             writer.field("Points", [])
             writer.array("Counters", metrics.indices) {

@@ -101,13 +101,15 @@ struct RequestHeaders: Sendable {
     /// `Last-Event-ID` from a client that reconnects to a stream.
     var lastEventID = ""
     var idempotencyKey = ""
-    /// True with `Referer`, or with a language in `Accept-Language`. Node.js sends `*` there.
+    /// True with `Referer` or `Accept-Language`. Node.js sends `*` there, and `Sec-Fetch-Mode`. A page can set the first, but a
+    /// browser sends the second only over HTTPS or to a local name.
     var seemsBrowser: Bool = false
     /// `X-Consul-Token`, or else `Authorization: Bearer`.
     private var token = ""
 
     init(_ headers: some Sequence<(name: String, value: String)>) {
         var bearer = ""
+        var (language, hasFetchMode): (String?, Bool) = (nil, false)
         for (name, value) in headers {
             switch name.utf8.count {
             case 4 where isHeader(name, "host"): self.host = value
@@ -118,16 +120,18 @@ struct RequestHeaders: Sendable {
             case 13 where isHeader(name, "cache-control"): self.cacheControl = value
             case 13 where isHeader(name, "last-event-id"): self.lastEventID = value
             case 14 where isHeader(name, "x-consul-token"): self.token = value
+            case 14 where isHeader(name, "sec-fetch-mode"): hasFetchMode = true
             case 15 where isHeader(name, "idempotency-key"): self.idempotencyKey = value
             case 15 where isHeader(name, "x-forwarded-for"): self.forwardedFor = value
             case 15 where isHeader(name, "accept-encoding"): self.acceptsGzip = gzipIsAccepted(value)
-            case 15 where isHeader(name, "accept-language") && value != "*": self.seemsBrowser = true
+            case 15 where isHeader(name, "accept-language"): language = value
             case 18 where isHeader(name, "x-consul-namespace") && !value.isEmpty: self.namespace = value
             case 18 where isHeader(name, "x-consul-partition") && !value.isEmpty: self.partition = value
             default: break
             }
         }
         if self.token.isEmpty { self.token = bearer }
+        if let language, language != "*" || !hasFetchMode { self.seemsBrowser = true }
     }
 
     /// The request's token. `?token` takes precedence over the headers.

@@ -217,7 +217,7 @@ enum IntentionHandlers {
         if draft.permissions.content != .null { try request.require(.write(.intention, draft.destination)) }
         do throws(ConfigEntryError) {
             if hasID { try draft.check() }
-            return try draft.intention(at: HTTPDate.rfc3339(second: HTTPDate.now))
+            return try draft.intention(at: RFC3339.format(second: HTTPDate.now))
         } catch {
             throw APIError(error)
         }

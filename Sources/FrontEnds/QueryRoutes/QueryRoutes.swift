@@ -12,8 +12,12 @@ public enum QueryRoutes {
         Route(
             .get, "/v1/query/*", QueryHandlers.read, of: .query, needs: .byContent,
             traits: [.needsClientAddress, .keepsLastResult]),
-        Route(.put, "/v1/query/*", QueryHandlers.update, of: .query, needs: .byContent, traits: .needsClientAddress),
-        Route(.delete, "/v1/query/*", QueryHandlers.delete, of: .query, needs: .byContent, traits: .needsClientAddress),
+        Route(
+            .put, "/v1/query/*", QueryHandlers.update, of: .query, takes: .ifIndex, needs: .byContent,
+            traits: .needsClientAddress),
+        Route(
+            .delete, "/v1/query/*", QueryHandlers.delete, of: .query, takes: .ifIndex, needs: .byContent,
+            traits: .needsClientAddress),
     ]
 
     private static let coordinates: [Route] = [

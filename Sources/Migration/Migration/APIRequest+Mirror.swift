@@ -9,10 +9,11 @@ extension APIRequest {
     /// - Throws: 400 if neither of the two can obey the request.
     func needsMirror(_ route: RelayedRoute) throws(APIError) -> Bool {
         let pattern: String = self.relayedRoute?.pattern.description ?? ""
-        if route == .write { return try self.flag("dry-run") == true || self.namesOtherEntry(pattern) }
-        guard let name = Self.ignored[pattern]?.first(where: { self.query.all($0).contains { !$0.isEmpty } }) else {
-            return false
-        }
+        if route == .write, try self.flag("dry-run") == true || self.namesOtherEntry(pattern) { return true }
+        // Only Serai's peerings count for a machine that has moved.
+        if route == .discovery, !self.query["peer"].isEmpty { return true }
+        let ignored: [String] = route == .write ? ["if-index"] : Self.ignored[pattern] ?? []
+        guard let name = ignored.first(where: { self.query.all($0).contains { !$0.isEmpty } }) else { return false }
         if route == .discovery, !self.query.has("consistent") { return true }
         throw APIError(
             400, "Consul owns the data until serai migrate finish, and may ignore ?\(name) here: leave it out")
@@ -22,7 +23,7 @@ extension APIRequest {
         "/v1/catalog/services": ["filter"], "/v1/config/*": ["filter"], "/v1/session/list": ["filter"],
         "/v1/session/node/*": ["filter"], "/v1/catalog/node/*": ["node-meta"], "/v1/health/node/*": ["node-meta"],
         "/v1/catalog/node-services/*": ["node-meta"], "/v1/catalog/connect/*": ["tag"], "/v1/health/connect/*": ["tag"],
-        "/v1/health/ingress/*": ["tag"],
+        "/v1/health/ingress/*": ["tag"], "/v1/acl/tokens": ["servicename"],
     ]
 
     /// True for a kind with a single entry, and another name than that one's. The handler refuses it.

@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import FoundationEssentials
 import HTTPAPI
 import JSON
 import NIOCore
@@ -140,12 +141,15 @@ extension ServerMigration: Relay {
         request.notePassedOn()
         let answer: PeerHTTPResponse
         do throws(ConsulFailure) {
-            answer =
-                request.relayedRoute?.pattern.description == "/v1/session/create"
-                ? try await self.createSession(request, record, api)
-                : try await self.send(
+            switch request.relayedRoute?.pattern.description ?? "" {
+            case "/v1/session/create": answer = try await self.createSession(request, record, api)
+            case "/v1/config/*" where !request.query["cas"].isEmpty:
+                answer = try await self.deleteUnchangedEntry(request, record, api)
+            default:
+                answer = try await self.send(
                     request, request.forwardedTarget, body: request.body, record, api,
                     timeout: api.settings.writeTimeout)
+            }
         } catch {
             throw APIError(
                 500, error.wasSent ? "outcome unknown: \(error)" : "\(error). It owns the data, so nothing was written")
@@ -187,6 +191,28 @@ extension ServerMigration: Relay {
         } catch {
             self.warn(cannot: "read a key before its write, so the finish may miss a direct writer", "\(error)")
         }
+    }
+
+    /// Consul before 1.11 ignores `?cas` in a deletion, and responds with `{}`. So the index is compared here first.
+    private func deleteUnchangedEntry(
+        _ request: APIRequest, _ record: MigrationRecord, _ api: HTTPAPI
+    ) async throws(ConsulFailure) -> PeerHTTPResponse {
+        let client: ConsulClient
+        do { client = try self.client(for: record) } catch { throw ConsulFailure("\(error)", wasSent: false) }
+        var answer: PeerHTTPResponse = try await client.send(
+            "GET", "/v1/config/" + PercentEncoding.of(bytes: request.rest, keeping: "/") + "?consistent",
+            token: Self.token(of: request, api), timeout: api.settings.writeTimeout)
+        guard answer.status == 200 || answer.status == 404 else { return answer }
+        let index: Int64? = answer.status == 200 ? try answer.json.fields["ModifyIndex"]?.integer : nil
+        var isDeleted: Bool = false
+        if let index, index == Int64(request.query["cas"]) {
+            answer = try await self.send(
+                request, request.forwardedTarget, body: request.body, record, api, timeout: api.settings.writeTimeout)
+            guard answer.status == 200 else { return answer }
+            isDeleted = answer.text != "false"
+        }
+        (answer.status, answer.body) = (200, .init("\(isDeleted)".utf8))
+        return answer
     }
 
     /// A session belongs to the machine of its client, and Consul would take its own server for that.

@@ -30,7 +30,10 @@ import Testing
         "tag=none": reads(tagged) + ["PUT /v1/event/fire/*"],
         "passing": reads(instances),
         "peer=none": reads(ofNodes + ofInterface + ["internal/ui/node/*", "catalog/gateway-services/*"]),
-        "separator=/": ["GET /v1/kv/*"],
+        "separator=/": ["GET /v1/kv/*"], "seperator=/": ["GET /v1/kv/*"],
+        "if-index=7": ["acl/policy", "acl/role", "acl/binding-rule", "query"].flatMap {
+            ["PUT /v1/\($0)/*", "DELETE /v1/\($0)/*"]
+        },
         "cas=7": [
             "PUT /v1/kv/*", "DELETE /v1/kv/*", "PUT /v1/config", "DELETE /v1/config/*",
             "PUT /v1/operator/autopilot/configuration",
@@ -101,6 +104,8 @@ import Testing
                 )
                 #expect(plain.status == 200 && plain.short != narrow.short, "\(path)?\(query): \(narrow.short)")
                 #expect(!narrow.body.contains("not supported"), "\(path)?\(query)")
+                guard query.hasPrefix("filter") else { continue }
+                #expect(await world.access.fixture.get(path + "?filter=&" + query).status == 400, "\(path)")
             }
         }
         #expect(await world.access.fixture.get("/v1/config/service-defaults/web?filter=Name==x").status == 400)
@@ -122,6 +127,30 @@ import Testing
             #expect(isRefused != anywhere.contains(route.name), "\(route.name): \(reply.short)")
         }
         #expect(fixture.cluster.proposals.isEmpty)
+    }
+
+    @Test func noWriteTakesTheRowsOfAnotherPlaceForItsOwn() async {
+        let fixture = APIFixture()
+        let node: String = #""Node":"n","Address":"10.0.0.1""#
+        let peer: String = #""PeerName":"west""#
+        for (path, body) in [
+            ("catalog/register", "{\(node),\(peer)}"), ("catalog/deregister", "{\(node),\(peer)}"),
+            ("catalog/register", #"{\#(node),"Service":{"Service":"web",\#(peer)}}"#),
+            ("txn", #"[{"Node":{"Verb":"delete","Node":{\#(node),\#(peer)}}}]"#),
+            ("txn", #"[{"Service":{"Verb":"delete","Node":"n","Service":{"ID":"web",\#(peer)}}}]"#),
+            ("txn", #"[{"Check":{"Verb":"delete","Check":{"Node":"n","CheckID":"up",\#(peer)}}}]"#),
+        ] {
+            let reply: Reply = await fixture.put("/v1/\(path)", body)
+            #expect(reply.status == 400 && reply.body.contains("PeerName"), "\(body): \(reply.short)")
+        }
+        let deletion: String = #"[{"Node":{"Verb":"delete","Node":{\#(node),"Datacenter":"dc2"}}}]"#
+        #expect(await fixture.put("/v1/txn", deletion).status == 409)
+        for query in ["dc=&dc=dc2", "dc=dc1&dc=dc2", "DC=dc2", "Filter=Key==a"] {
+            #expect(await fixture.delete("/v1/kv/a?recurse&\(query)").status == 400, "\(query)")
+        }
+        #expect(fixture.cluster.proposals.isEmpty)
+        #expect(await fixture.put("/v1/txn?dc=dc1&dc=dc1", deletion.replacing("dc2", with: "dc1")).status == 200)
+        #expect(await fixture.put("/v1/catalog/deregister", #"{"Node":"n","PeerName":""}"#).status == 200)
     }
 
     @Test("Empty parameters and the agent's own datacenter are no conditions")

@@ -75,7 +75,8 @@ import Testing
         let access = AccessFixture()
         let token: String = await access.bootstrap()
         let cases: [([(String, String)], Int)] = [
-            ([], 200), ([("Accept-Language", "*")], 200), ([("Accept-Language", "en")], 403),
+            ([], 200), ([("Accept-Language", "*"), ("Sec-Fetch-Mode", "cors")], 200), ([("Accept-Language", "*")], 403),
+            ([("Accept-Language", "")], 403), ([("Accept-Language", "en")], 403),
             ([("Referer", "http://page.example/")], 403),
             ([("Accept-Language", "en"), ("X-Consul-Token", token)], 200),
             ([("Accept-Language", "en"), ("X-Consul-Token", "anonymous")], 403),

@@ -128,11 +128,19 @@ def test_consul_gets_no_request_that_it_would_take_in_a_wider_sense(cluster, con
         ("GET", "/v1/catalog/services?consistent&filter=ServiceName==none", None),
         ("PUT", "/v1/config", {"Kind": "proxy-defaults", "Name": "web"}),
         ("DELETE", "/v1/config/proxy-defaults/web", None),
+        ("DELETE", "/v1/query/none?if-index=1", None),
     ]:
         assert agent.ask(path, method, body).status == 400, path
     assert agent.put("/v1/config?dry-run", {"Kind": "service-defaults", "Name": "dry"}) is True
     assert not old.ask("/v1/config/service-defaults/dry").ok
     assert agent.get("/v1/catalog/services?filter=ServiceName==none") == {}
+    agent.put("/v1/config", {"Kind": "service-defaults", "Name": "gone"})
+    entry = "/v1/config/service-defaults/gone"
+    index = agent.get(entry)["ModifyIndex"]
+    for cas, is_deleted, status in [(1, False, 200), (index, True, 404), (index, False, 404)]:
+        assert (agent.delete(f"{entry}?cas={cas}"), old.ask(entry).status) == (is_deleted, status)
+    assert agent.get("/v1/acl/tokens?servicename=none") == []
+    assert old.name not in agent.ask("/v1/health/service/consul?peer=west").text
     assert agent.ask("/v1/kv/app/wi?recurse=false").status == 404
     assert old.ask("/v1/config/proxy-defaults/global").text == shared
     assert old.ask("/v1/kv/app/wide").ok

@@ -102,3 +102,11 @@ extension LogCheck {
         }
     }
 }
+
+extension JSONFields {
+    /// A row of a peer must not be taken for this cluster's row of the same name.
+    func refusePeer() throws(JSONError) {
+        if try self.string("PeerName").isEmpty { return }
+        throw JSONError("PeerName: only a peer changes its rows. Leave it out to mean those of this cluster")
+    }
+}

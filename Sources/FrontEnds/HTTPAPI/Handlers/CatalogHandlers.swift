@@ -99,10 +99,12 @@ enum CatalogHandlers {
     private static func decodeRegister(_ json: JSONValue, datacenter: String) throws(JSONError) -> LogRegister {
         let fields = try JSONFields(json, type: "structs.RegisterRequest")
         try fields.refuseEnterpriseFields(tellingWhy: true)
+        try fields.refusePeer()
         var register = LogRegister()
         register.node = try LogNode(fields, metaName: "NodeMeta", defaultDatacenter: datacenter)
         register.skipNodeUpdate = try fields.bool("SkipNodeUpdate")
         if let service = try fields.object("Service", type: "structs.NodeService") {
+            try service.refusePeer()
             register.service = try LogService(service)
             if register.service.id.isEmpty { register.service.id = register.service.name }
         }
@@ -146,6 +148,7 @@ enum CatalogHandlers {
         let deregister = try request.decode { json throws(JSONError) in
             let fields = try JSONFields(json, type: "structs.DeregisterRequest")
             try fields.refuseEnterpriseFields(tellingWhy: true)
+            try fields.refusePeer()
             var deregister = LogDeregister()
             deregister.node = try fields.string("Node")
             deregister.serviceID = try fields.string("ServiceID")

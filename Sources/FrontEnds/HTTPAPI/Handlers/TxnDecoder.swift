@@ -159,11 +159,15 @@ struct TxnDecoder {
     private mutating func node(_ fields: JSONFields, _ position: Int) throws(JSONError) -> LogTxnNode? {
         let row = try fields.object("Node", type: "api.Node") ?? JSONFields([])
         try row.refuseEnterpriseFields(tellingWhy: true)
+        try row.refusePeer()
         var operation = LogTxnNode()
         operation.node = try LogNode(row, defaultDatacenter: self.api.cluster.identity.datacenter)
         operation.index = try row.uint64("ModifyIndex")
         guard let verb = try self.rowVerb(fields, "Node", position) else { return nil }
         operation.verb = verb
+        if verb == .rowDelete || verb == .rowDeleteCas, !self.api.isThisDatacenter(operation.node.datacenter) {
+            return self.accepted(operation, "the node is of another datacenter: name that one in ?dc", position)
+        }
         operation.node.takeOwnID(from: self.api.newestState)
         guard verb == .rowGet else {
             return self.accepted(operation, CatalogRules.problem(of: operation.node), position)
@@ -184,6 +188,7 @@ struct TxnDecoder {
 
     private mutating func service(_ fields: JSONFields, _ position: Int) throws(JSONError) -> LogTxnService? {
         let row = try fields.object("Service", type: "api.AgentService") ?? JSONFields([])
+        try row.refusePeer()
         var operation = LogTxnService()
         operation.node = try fields.string("Node")
         operation.service = try LogService(row)
@@ -196,6 +201,7 @@ struct TxnDecoder {
 
     private mutating func check(_ fields: JSONFields, _ position: Int) throws(JSONError) -> LogTxnCheck? {
         let row = try fields.object("Check", type: "api.HealthCheck") ?? JSONFields([])
+        try row.refusePeer()
         var operation = LogTxnCheck()
         operation.check = try LogCheck(row)
         operation.index = try row.uint64("ModifyIndex")

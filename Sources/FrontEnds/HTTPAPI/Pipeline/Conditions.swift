@@ -19,6 +19,7 @@ extension Route {
         /// The node answers itself, and its answer is right for every `?dc`. Consul's Go client adds the datacenter of its
         /// configuration to all requests, also to those that ask who the agent is.
         public static var anyDatacenter: Conditions { Conditions(rawValue: 1 << 8) }
+        public static var ifIndex: Conditions { Conditions(rawValue: 1 << 9) }
     }
 
     /// False if the parameter narrows the request, and the handler would ignore it. Clients send empty ones for "not set".
@@ -28,16 +29,23 @@ extension Route {
         case "filter": value.isEmpty || self.takes.contains(.filter)
         case "node-meta": value.isEmpty || self.takes.contains(.nodeMeta)
         case "tag": value.isEmpty || self.takes.contains(.tag)
-        case "separator": value.isEmpty || self.takes.contains(.separator)
+        case "separator", "seperator": value.isEmpty || self.takes.contains(.separator)
         case "cas": value.isEmpty || self.takes.contains(.cas)
+        case "if-index": value.isEmpty || self.takes.contains(.ifIndex)
         case "acquire", "release": value.isEmpty || self.takes.contains(.lock)
         case "peer": value.isEmpty || self.traits.contains(.acceptsPeer)
         case "passing": self.takes.contains(.passing) || goBool(value) == false
         case "dry-run": self.takes.contains(.dryRun) || goBool(value) == false
         case "dc" where self.answeredBy == .thisNode || self.answeredBy == .serverOfAgent:
             value.isEmpty || self.takes.contains(.anyDatacenter) || equalsIgnoringCase(value.utf8, datacenter().utf8)
-        default: true
+        default: !(parameter.name.utf8.contains { $0 >= 65 && $0 <= 90 } && Self.isCondition(parameter.name))
         }
+    }
+
+    /// Handlers know these names only in lower case.
+    private static func isCondition(_ name: String) -> Bool {
+        ["filter", "node-meta", "tag", "separator", "cas", "peer", "passing", "dry-run", "dc", "datacenter"]
+            .contains(name.asciiLowercased)
     }
 }
 
@@ -51,5 +59,7 @@ extension HTTPAPI {
             let own: String = self.cluster.identity.datacenter
             throw APIError(400, "?dc: \(route.name) works only in the agent's own datacenter, \(own)")
         }
+        guard request.query.parameters.count > 1, !request.method.isRead else { return }
+        if Set(request.query.all("dc")).count > 1 { throw APIError(400, "?dc is given twice: name one datacenter") }
     }
 }

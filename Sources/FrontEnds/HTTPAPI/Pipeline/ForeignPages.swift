@@ -12,8 +12,8 @@ extension HTTPAPI {
         if !self.isOwn(request.host) { throw .foreignName(request.host) }
     }
 
-    /// Refuses a read that a foreign web page may have sent. A page can set or hide the headers that tell a browser from a
-    /// program. So those don't count at loopback, where programs need no public name.
+    /// Refuses a read that a foreign web page may have sent. At loopback, programs need no public name. Elsewhere, its headers
+    /// tell a browser from a program.
     func refuseForeignRead(_ request: APIRequest) throws(APIError) {
         let headers: RequestHeaders = request.received.headers
         // Nearly all requests name an IPv4 address.

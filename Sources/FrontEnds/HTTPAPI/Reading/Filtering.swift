@@ -13,7 +13,11 @@ extension APIRequest {
     public func filter<Row>(_ schema: FilterSchema<Row>, namesOnlyMismatch: Bool = false) throws(APIError) -> RowFilter<
         Row
     >? {
-        guard !self.query.isEmpty, let text = self.query.first("filter"), !text.isEmpty else { return nil }
+        guard !self.query.isEmpty, let text = self.query.first("filter") else { return nil }
+        guard self.query.all("filter").allSatisfy({ $0.isEmpty || $0 == text }) else {
+            throw APIError(400, "?filter is given twice: join the expressions with and")
+        }
+        if text.isEmpty { return nil }
         let filter: RowFilter<Row>
         do throws(FilterError) {
             let expression: FilterExpression = try FilterExpression(ofRequest: text)

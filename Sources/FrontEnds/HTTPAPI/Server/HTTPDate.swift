@@ -34,16 +34,5 @@ public final class HTTPDate: Sendable {
         return "\(names[time.weekday]), \(date) \(time.clockText) GMT"
     }
 
-    /// Formats a time like Go does: `2026-11-24 07:08:10 +0000 UTC`.
-    public static func goText(second: Int) -> String {
-        let time = CivilTime(secondsSince1970: second)
-        return "\(time.dateText) \(time.clockText) +0000 UTC"
-    }
-
-    /// Formats a time like `2026-11-24T07:08:10Z`.
-    public static func rfc3339(second: Int) -> String {
-        RFC3339.format(second: second)
-    }
-
     public static var now: Int { time(nil) }
 }
