@@ -57,13 +57,13 @@ private func threadName() -> String {
         await jobs.end()
     }
 
-    @Test func aSmallRequestStaysOnItsLoopUntilItsCallerHasUsedTheBudget() async throws {
+    @Test func aSmallRequestStaysOnItsLoopUntilItsCallerHasUsedTheBudgetInTime() async throws {
         let (group, pool) = (MultiThreadedEventLoopGroup(numberOfThreads: 1), WorkerPool(processors: 2))
         let (loop, lane) = (group.next(), Lane(account("a"), route: "", pool: pool))
         let stay = try #require(LoopStay(lane, on: loop))
         let places = await Task(executorPreference: stay) {
             let first = loop.inEventLoop
-            // The budget returns in ten times as long, so a busy machine does not matter.
+            // Only a job that gets more than a third of a core can use the budget of all callers.
             var time = timespec()
             clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
             let end = time.tv_sec + 2
