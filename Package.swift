@@ -370,7 +370,7 @@ let modules: [Module] = [
         imports: [
             "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "Registry", "MeshPolicy", "AccessPolicy",
             "ClusterAPI", "LocalAgent", "HTTPAPI", "CatalogFilters", "Certificates", "APIAnswers", "Threads",
-            "Fairness", "Forwarding",
+            "Fairness", "Forwarding", "Sockets",
         ],
         products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"]),
     Module(
@@ -491,7 +491,7 @@ let modules: [Module] = [
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent",
             "SidecarProxy", "KubeResources",
-            "AgentConfig", "Terminal", "Files", "APIAnswers",
+            "AgentConfig", "Terminal", "Files", "APIAnswers", "Sockets",
         ], products: [arguments, nioCore, nioPosix, logging], optimized: false),
     Module(
         path: "Migration/MigrationCommands",

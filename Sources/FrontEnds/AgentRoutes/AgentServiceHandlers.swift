@@ -85,6 +85,7 @@ struct AgentServiceHandlers {
         if let problem = definition.validate() { throw APIError(400, problem) }
         if definition.writtenChecks.contains(where: \.isScript) { try api.admitScript(of: request) }
         if !request.isUnasked, definition.token.isEmpty { definition.token = request.token }
+        try await TakenListeners(agent: self.agent, api: api).refuse(in: definition, request)
         let replace = ["", "true"].contains(request.query.first("replace-existing-checks") ?? "no")
         var lost: [String] = await self.agent.checksLost(to: definition.writtenChecks)
         if let id = await self.agent.state().serviceLost(to: definition) {

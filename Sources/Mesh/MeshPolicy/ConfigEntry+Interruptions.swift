@@ -37,13 +37,14 @@ extension ConfigEntry {
         return Set(fields).sorted().map { "this change of \($0) can close open connections, after Envoy's drain time" }
     }
 
+    /// Empty unless this is the entry of an ingress or API gateway.
+    public var listenerPorts: Set<Int> { Set(self.fields.list("Listeners").compactMap { $0.integer("Port") }) }
+
     /// A warning if a gateway gives up one port and takes another. The old listener can't wait for the new one: it would keep
     /// rules that no entry has any more.
     public static func movedPorts(from old: ConfigEntry?, to new: ConfigEntry?) -> [String] {
         guard let old, let new, new.kind == .apiGateway || new.kind == .ingressGateway else { return [] }
-        let ports: [Set<Int>] = [old, new].map { (entry: ConfigEntry) -> Set<Int> in
-            Set(entry.fields.list("Listeners").compactMap { $0.integer("Port") })
-        }
+        let ports: [Set<Int>] = [old.listenerPorts, new.listenerPorts]
         guard let closed = ports[0].subtracting(ports[1]).min(), let opened = ports[1].subtracting(ports[0]).min()
         else { return [] }
         return ["port \(closed) closes even if port \(opened) is in use: run serai connect status at each gateway"]
@@ -115,8 +116,11 @@ private struct Change {
             if before == "deny" || after == "allow" { return false }
             guard let old = old[name] else { return after == "deny" }
             guard let new = new[name], before == after else { return true }
-            let permissions = [old, new].map { $0.list("Permissions").map(\.value.json) }
-            return !permissions[1].starts(with: permissions[0])
+            let permissions: [[Permission]] = [old, new].map { $0.list("Permissions").map { Permission($0) } }
+            return !permissions[1].starts(with: permissions[0]) { (now: Permission, was: Permission) -> Bool in
+                let bothAllow: Bool = now.action == .allow && was.action == .allow && now.token == nil
+                return now == was || bothAllow && PermissionScope(now).includes(PermissionScope(was))
+            }
         }
     }
 }

@@ -116,7 +116,7 @@ public struct HTTPMatch: Sendable, Equatable {
 }
 
 /// A condition for the normalised path, without the query.
-public enum PathMatch: Sendable, Equatable {
+public enum PathMatch: Sendable, Equatable, Codable {
     case any
     case exact(String)
     /// Compares text, not segments: `/v1` also matches `/v10`.

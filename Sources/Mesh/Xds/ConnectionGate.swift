@@ -14,6 +14,8 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
     private(set) var exceptions: Set<String> = []
     /// The steps that decide on a request, by source or `*`. Nil if requests are not read.
     private var requests: [String: [String]]?
+    /// What each step that allows admits. Nil if requests are not read.
+    private var scopes: [String: PermissionScope]?
 
     /// - Parameters:
     ///   - last: nil if it is not known.
@@ -26,9 +28,10 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
         let named: ArraySlice<Intention> = rules.intentions.prefix { $0.source != Intention.anyone }
         let others: Intention.Rule = rules.intentions.dropFirst(named.count).first?.rule ?? .action(rules.fallback)
         if readsRequests {
-            var requests: [String: [String]] = [Intention.anyone: rules.steps(of: others)]
-            for intention in named { requests[intention.source] = rules.steps(of: intention.rule) }
-            self.requests = requests
+            var scopes: [String: PermissionScope] = ["+": PermissionScope()]
+            var requests: [String: [String]] = [Intention.anyone: rules.steps(of: others, &scopes)]
+            for intention in named { requests[intention.source] = rules.steps(of: intention.rule, &scopes) }
+            (self.requests, self.scopes) = (requests, scopes)
         } else {
             let isAllowed = { (rule: Intention.Rule) -> Bool in rule == .action(.allow) && rules.token == nil }
             self.allowsOthers = isAllowed(others)
@@ -45,7 +48,11 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
     private func allowsAll(of other: ConnectionGate) -> Bool {
         if let new = self.requests, let old = other.requests {
             return Set(old.keys).union(new.keys).allSatisfy { source in
-                (new[source] ?? new[Intention.anyone] ?? []).admitsAll(of: old[source] ?? old[Intention.anyone] ?? [])
+                let steps: [String] = new[source] ?? new[Intention.anyone] ?? []
+                return steps.admitsAll(of: old[source] ?? old[Intention.anyone] ?? []) { now, was in
+                    guard let wide = self.scopes?[now], let narrow = other.scopes?[was] else { return false }
+                    return wide.includes(narrow)
+                }
             }
         }
         return switch (other.allowsOthers, self.allowsOthers) {
@@ -63,12 +70,13 @@ private func digest(_ text: String) -> String {
 
 extension DestinationRules {
     /// The first step that matches a request decides. `+` allows and `-` denies, and the digest of the condition follows.
-    fileprivate func steps(of rule: Intention.Rule) -> [String] {
+    fileprivate func steps(of rule: Intention.Rule, _ scopes: inout [String: PermissionScope]) -> [String] {
         let first: [String] = self.token.map { ["-" + digest("\($0)")] } ?? []
         guard case .permissions(let permissions) = rule else { return rule == .action(.allow) ? first + ["+"] : [] }
         let steps: [String] = permissions.flatMap { permission -> [String] in
             let condition: String = digest("\(permission)")
             if permission.action == .deny { return ["-" + condition] }
+            scopes["+" + condition] = PermissionScope(permission)
             return permission.token == nil ? ["+" + condition] : ["+" + condition, "-" + condition]
         }
         return first + steps + (self.fallback == .allow ? ["+"] : [])
@@ -76,11 +84,11 @@ extension DestinationRules {
 }
 
 extension [String] {
-    /// True if each step that allowed is still there, or one that allows everything, and no further deny stands before it.
-    fileprivate func admitsAll(of old: [String]) -> Bool {
+    /// True if each step that allowed is still there or is included in another, and no further deny stands before that.
+    fileprivate func admitsAll(of old: [String], includes: (String, String) -> Bool) -> Bool {
         self == old
             || old.indices.filter { old[$0].hasPrefix("+") }.allSatisfy { place in
-                guard let now = self.firstIndex(where: { $0 == old[place] || $0 == "+" }) else { return false }
+                guard let now = self.firstIndex(where: { includes($0, old[place]) }) else { return false }
                 return Set(self[..<now].filter { $0.hasPrefix("-") }).isSubset(of: old[..<place])
             }
     }

@@ -42,6 +42,8 @@ public struct TransparentConnections: Sendable, Equatable {
     public var port: Int
     /// True closes connections to all other addresses. False lets them through as they are.
     public var closesOthers: Bool
+    /// The services that the proxy may call, in lower case.
+    var services: [String] = []
     /// Virtual addresses, at which all other ports lead to the service.
     public var virtual: [String: Destination] = [:]
     /// Ports at virtual and extra addresses. They take precedence over `places`.
@@ -57,6 +59,7 @@ extension ProxySnapshot {
     mutating func redirect(_ redirection: Redirection, _ reader: PolicyReader, _ facts: MeshFacts) {
         var redirected = TransparentConnections(
             port: redirection.outboundPort, closesOthers: self.settings.mesh.closesOtherDestinations)
+        redirected.services = facts.callable
         let addresses = reader.registry.virtualAddresses(of: facts.callable)
         var claims = AddressClaims()
         for service in facts.callable {

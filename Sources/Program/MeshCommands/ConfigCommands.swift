@@ -58,10 +58,19 @@ extension APIClient {
         }
         let defaults: ConfigEntry? = kind == .serviceDefaults ? await self.proxyDefaults() : nil
         let limits: [String] = await self.limitsOfEnvoy(from: old, to: new) + ConfigEntry.movedPorts(from: old, to: new)
-        let found: [String] =
-            ConfigEntry.interruptions(from: old, to: new, defaults: defaults) + limits
-            + (new?.extensionWarnings(after: old) ?? [])
+        var closing: [String] = ConfigEntry.interruptions(from: old, to: new, defaults: defaults)
+        if kind == .serviceDefaults, old == nil, !closing.isEmpty, await self.isUnused(name.name) { closing = [] }
+        let found: [String] = closing + limits + (new?.extensionWarnings(after: old) ?? [])
         return found + (old.flatMap(Self.undoWarning).map { [$0] } ?? [])
+    }
+
+    /// True if no connection can lead to the service: it has no instance in the mesh, and no resolver.
+    private func isUnused(_ service: String) async -> Bool {
+        let name: String = PercentEncoding.of(service)
+        guard let instances = try? await self.send(.GET, "/v1/health/connect/" + name, timeout: .seconds(5)),
+            instances.text == "[]", instances.headers["x-consul-results-filtered-by-acls"] != "true"
+        else { return false }
+        return (try? await self.send(.GET, "/v1/config/service-resolver/" + name, timeout: .seconds(5)))?.status == 404
     }
 
     private static func undoWarning(_ entry: ConfigEntry) -> String? {

@@ -5,6 +5,8 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import MeshPolicy
+import NIOCore
+import Sockets
 import Terminal
 import Units
 
@@ -99,23 +101,29 @@ struct ConnectEnvoy: AsyncParsableCommand {
         for text in proxy.unheard(settings.config) + settings.withoutEffect { Output.error("\(proxy.id): \(text)") }
         for text in self.flagsWithoutEffect(settings) { Output.error(text) }
         let text = try settings.json()
+        try await self.demandFreeSockets(of: proxy, agent)
         if self.bootstrap { return Output.line(text) }
         for address in try settings.staticAddresses where await address.isTaken() {
             Output.error(
                 "\(proxy.id): \(address.text) is in use. Unless this is a hot restart, another proxy may respond "
                     + "there: give each its own ports for /ready and metrics")
         }
-        // Envoy replaces such a socket. Only this process can tell whether the path means the same file as for another proxy.
-        let isHotRestart: Bool = self.envoyArguments.contains { $0.hasPrefix("--restart-epoch") }
-        for path in proxy.Proxy?.upstreams.map(\.localBindSocketPath) ?? [] where !isHotRestart {
-            guard await isListening(atSocket: path) else { continue }
+        let binary = self.binary.isEmpty ? "envoy" : self.binary
+        self.step("starting \(binary)")
+        try EnvoyProcess.become(binary, configuration: text, arguments: self.envoyArguments)
+    }
+
+    /// Envoy replaces a socket that is in use. Only this process can tell whether a path means the same file as for another proxy.
+    private func demandFreeSockets(of proxy: AgentService, _ agent: EnvoyAgent) async throws {
+        if self.envoyArguments.contains(where: { $0.hasPrefix("--restart-epoch") }) { return }
+        for path in proxy.Proxy?.upstreams.map(\.localBindSocketPath) ?? [] where !path.isEmpty {
+            guard let socket = try? SocketAddress(unixDomainSocketPath: path), await socket.isTaken() else { continue }
+            // The next configuration of a proxy may be written while it runs.
+            if self.bootstrap, await agent.mayBeConnected(proxy.id) { return }
             throw CommandFailure(
                 "Error! \(path) is in use, and \(proxy.id) would take the calls of another proxy. Stop that one, or give each "
                     + "upstream its own LocalBindSocketPath")
         }
-        let binary = self.binary.isEmpty ? "envoy" : self.binary
-        self.step("starting \(binary)")
-        try EnvoyProcess.become(binary, configuration: text, arguments: self.envoyArguments)
     }
 
     private func step(_ text: String) { if self.logsSteps { Output.error("[DEBUG] \(text)") } }

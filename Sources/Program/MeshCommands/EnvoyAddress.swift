@@ -1,6 +1,6 @@
-import Glibc
 import NIOCore
 import NIOPosix
+import Sockets
 import Terminal
 import Units
 
@@ -66,27 +66,6 @@ extension EnvoyBootstrap.Address {
 
     /// True if a program listens here.
     func isTaken() async -> Bool {
-        do {
-            let channel: any Channel = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-                .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-                .bind(to: SocketAddress(ipAddress: self.host, port: self.port)).get()
-            try await channel.close()
-            return false
-        } catch {
-            return (error as? IOError)?.errnoCode == EADDRINUSE
-        }
-    }
-}
-
-/// False for an empty path, and for a socket that an ended program has left.
-func isListening(atSocket path: String) async -> Bool {
-    if path.isEmpty { return false }
-    do {
-        let channel: any Channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            .connectTimeout(.seconds(1)).connect(unixDomainSocketPath: path).get()
-        channel.close(promise: nil)
-        return true
-    } catch {
-        return false
+        await (try? SocketAddress(ipAddress: self.host, port: self.port))?.isTaken() ?? false
     }
 }

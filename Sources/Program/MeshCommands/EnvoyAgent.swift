@@ -50,6 +50,13 @@ struct EnvoyAgent: Sendable {
         return proxy
     }
 
+    /// False if the agent says that no Envoy runs this proxy.
+    func mayBeConnected(_ id: String) async -> Bool {
+        let proxies: [ProxyStatus]? = try? await self.client.send(.GET, "/v1/agent/connect/proxies")
+            .decoded([ProxyStatus].self)
+        return proxies?.contains { $0.ProxyID == id } ?? true
+    }
+
     func sidecar(of service: String) async throws -> AgentService {
         let all = try await self.services()
         let alike = all.values.filter {

@@ -84,6 +84,13 @@ def test_config_write_names_each_wrong_value(cluster, mesh):
     assert "Config.bind_port can close open connections" in line
 
 
+def test_the_first_defaults_of_a_service_warn_only_if_it_has_instances(cluster, mesh):
+    mesh.register("api")
+    for name, warns in [("api", True), ("new", False)]:
+        entry = json.dumps({"Kind": "service-defaults", "Name": name, "Protocol": "http"})
+        assert ("close open connections" in cluster.agent().serai("config", "write", "-", stdin=entry).stderr) == warns
+
+
 def test_explain_follows_the_datacenter_of_an_upstream(cluster, mesh):
     mesh.allow("*", "api")
     mesh.service("api", envoy=False)

@@ -5,6 +5,7 @@
 import concurrent.futures
 import contextlib
 import http.server
+import random
 import socket
 import ssl
 import threading
@@ -12,6 +13,7 @@ import time
 
 import pytest
 from harness import PRODUCTION, eventually, find_envoy, free_port, request, run
+from harness.waiting import SEED
 from harness.workloads import Handler
 
 SETTING = PRODUCTION.sized(servers=1, agents=1)
@@ -70,6 +72,27 @@ def test_requests_go_around_programs_that_restart_in_turn(mesh):
         answers = [web.call("api", "/", "POST", body="order").text for _ in range(40)]
         assert set(answers[failures:]) == {other.id}
         stopped.workload.start()
+
+
+def test_requests_reach_a_running_program_whichever_others_fail(mesh):
+    mesh.use_http()
+    mesh.allow("web", "api")
+    instances = [mesh.service("api", id=f"api-{number}", Check=None) for number in range(3)]
+    web = mesh.service("web", upstreams=["api"])
+    eventually(lambda: {web.call("api").text for _ in range(9)}, lambda seen: seen == {one.id for one in instances})
+    dice, running = random.Random(SEED), instances
+    for _ in range(6):
+        before, running = running, dice.sample(instances, dice.randint(1, 2))
+        for one in instances:
+            if one in running and one not in before:
+                one.workload.start()
+            elif one in before and one not in running:
+                one.workload.stop()
+                eventually(lambda one=one: not one.envoy.stat("cluster.local_app.upstream_cx_active"))
+        answers = [web.call("api", "/", "POST", body="order").text for _ in range(40)]
+        # A program that runs again may still be ejected, until five attempts have failed at each stopped one.
+        failures = 5 * (len(instances) - len(running)) // 2
+        assert set(answers[failures:]) <= {one.id for one in running}, answers
 
 
 def test_only_a_route_that_asks_for_it_repeats_a_request_after_a_reset(mesh):

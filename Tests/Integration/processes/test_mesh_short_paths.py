@@ -37,11 +37,47 @@ def is_reported(node, port):
     eventually(lambda: node.serai("connect", "status").stdout, lambda text: f"{port}': Address already in use" in text)
 
 
-def test_a_taken_port_is_reported_and_never_shared(cluster, mesh, web):
+def register(node, name, block, **proxy):
+    proxy["Upstreams"] = [{"DestinationName": "api", **block}]
+    definition = {"ID": f"{name}-2", "Name": name, "Connect": {"SidecarService": {"Proxy": proxy}}}
+    return node.ask("/v1/agent/service/register", "PUT", definition)
+
+
+def test_a_port_at_which_another_registration_listens_is_refused(mesh, api, web):
+    plain = mesh.workload(lambda _: "plain").port
+    web.node.put("/v1/agent/service/register", {"Name": "plain", "Port": plain})
+    own = {"LocalBindPort": web.upstreams["api"]}
+    for port in (web.upstreams["api"], plain, api.workload.port):
+        answer = register(web.node, "jobs", {"LocalBindPort": port})
+        assert answer.status == 400 and f"can't have the port {port}" in answer.text
+    assert register(web.node, "jobs", {**own, "LocalBindAddress": "127.0.0.2"}).ok
+    assert register(web.node, "cart", own, Config={"bind_address": "0.0.0.0"}).ok
+    # A new instance is registered before the old one stops. The old one may repeat its registration.
+    assert register(web.node, "web", own).ok
+    web.node.put("/v1/agent/service/register", web.definition, token=web.token)
+
+
+def test_the_ports_of_a_gateway_and_of_the_agent_are_refused(cluster, mesh, api):
+    node, port = cluster.agent(), free_port()
+    listener = {"Port": port, "Protocol": "http", "Services": [{"Name": "api", "Hosts": ["*"]}]}
+    mesh.write({"Kind": "ingress-gateway", "Name": "front", "Listeners": [listener]})
+    mesh.gateway("ingress", "front").wait()
+    eventually(lambda: request(f"http://{node.host}:{port}/").ok)
+    for taken, holder in [(port, "front"), (node.port("dns"), "this agent")]:
+        answer = register(node, "jobs", {"LocalBindAddress": node.host, "LocalBindPort": taken})
+        assert answer.status == 400 and f"because {holder} listens there" in answer.text
+    assert register(node, "jobs", {"LocalBindAddress": "127.0.0.2", "LocalBindPort": port}).ok
+
+
+def test_a_port_that_is_taken_later_is_reported_and_never_shared(cluster, mesh, api):
     cluster.expect("a proxy refused a new configuration")
-    port = upstream(web)["LocalBindPort"]
+    web = mesh.register("web", upstreams=["api"])
+    port = web.upstreams["api"]
     mesh.service("cart")
-    mesh.service("jobs", upstreams=[{"DestinationName": "cart", "LocalBindPort": port}])
+    jobs = mesh.register("jobs", upstreams=[{"DestinationName": "cart", "LocalBindPort": port}])
+    mesh.sidecar(web)
+    web.reaches("api")
+    mesh.sidecar(jobs)
     is_reported(web.node, port)
     assert {call(port).text for _ in range(30)} == {"api"}
 
@@ -56,18 +92,25 @@ def test_a_taken_port_is_reported_and_never_shared(cluster, mesh, web):
 
 
 def test_a_taken_socket_is_refused_but_not_one_that_was_left(mesh, api, folder):
-    def start(name):
-        block = {"DestinationName": "api", "LocalBindPort": 0, "LocalBindSocketPath": str(folder / "api.sock")}
-        return mesh.service(name, upstreams=[block]).envoy
+    def bootstrap(one):
+        return one.node.serai("connect", "envoy", f"-sidecar-for={one.id}", "-bootstrap", token=one.token, check=False)
 
-    first = start("web")
+    block = {"DestinationName": "api", "LocalBindPort": 0, "LocalBindSocketPath": str(folder / "api.sock")}
+    web, jobs = (mesh.register(name, upstreams=[block]) for name in ("web", "jobs"))
+    first = mesh.sidecar(web)
     first.wait()
     eventually((folder / "api.sock").exists)
-    second = start("jobs")
+    (folder / "link").symlink_to(".")
+    for path in ("api.sock", "/api.sock", "link/api.sock"):
+        answer = register(web.node, "cart", {**block, "LocalBindSocketPath": f"{folder}/{path}"})
+        assert "can't have the socket" in answer.text
+    assert bootstrap(web).returncode == 0
+    assert "api.sock is in use" in bootstrap(jobs).stderr
+    second = mesh.sidecar(jobs)
     eventually(lambda: "api.sock is in use" in second.process.output)
     eventually(lambda: not second.process.is_running)
     first.process.kill()
-    start("cart").wait()
+    mesh.service("cart", upstreams=[block]).envoy.wait()
 
 
 def test_an_upstream_keeps_its_port_until_the_new_one_is_free(cluster, web):

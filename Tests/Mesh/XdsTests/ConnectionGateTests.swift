@@ -53,8 +53,12 @@ struct ConnectionGateTests {
 
     @Test func streamsEndWheneverARequestLosesItsAccess() throws {
         var random = SplitMix64(seed: 9)
-        let permissions = ["/", "/a", "/b"].flatMap { path in
-            Intention.Action.allCases.map { Permission(action: $0, http: HTTPMatch(path: .prefix(path))) }
+        let matches = [
+            HTTPMatch(path: .prefix("/")), HTTPMatch(path: .prefix("/a")), HTTPMatch(path: .prefix("/b")),
+            HTTPMatch(path: .exact("/a")), HTTPMatch(path: .regex("/a.+")), HTTPMatch(methods: ["GET"]),
+            HTTPMatch(path: .prefix("/a"), methods: ["GET", "PUT"]),
+        ]
+        let permissions = matches.flatMap { http in Intention.Action.allCases.map { Permission(action: $0, http: http) }
         }
         var (gate, allowed, kept) = (ConnectionGate?.none, Set<String>(), 0)
         var bySource: [String: Intention.Rule] = [:]
@@ -69,9 +73,11 @@ struct ConnectionGateTests {
             let rules = DestinationRules(intentions: intentions, fallback: .deny)
             var now: Set<String> = []
             for source in ["a", "b", "c"] {
-                for path in ["/a", "/b", "/c"]
-                where rules.decide(from: source, request: RequestFacts(method: "GET", path: path)) == .allow {
-                    now.insert(source + path)
+                for path in ["/a", "/ab", "/b", "/c"] {
+                    for method in ["GET", "PUT", "POST"]
+                    where rules.decide(from: source, request: RequestFacts(method: method, path: path)) == .allow {
+                        now.insert(source + method + path)
+                    }
                 }
             }
             let next = ConnectionGate(rules, readsRequests: true, after: gate, origin: "1")
@@ -82,6 +88,28 @@ struct ConnectionGateTests {
             (gate, allowed) = (next, now)
         }
         #expect(kept > scaled(200))
+    }
+
+    @Test func aWiderPermissionEndsNoStream() {
+        let widening = [
+            HTTPMatch(path: .exact("/a/b"), headers: [HeaderMatch(name: "x", value: .present)], methods: ["GET"]),
+            HTTPMatch(path: .exact("/a/b"), methods: ["GET"]),
+            HTTPMatch(path: .exact("/a/b"), methods: ["PUT", "GET"]),
+            HTTPMatch(path: .prefix("/a/b")), HTTPMatch(path: .prefix("/a")), HTTPMatch(path: .prefix("/")),
+        ]
+        func marks(_ matches: [HTTPMatch]) -> Int {
+            var gate: ConnectionGate?
+            let marks = matches.map { http -> String? in
+                let rule = Intention.Rule.permissions([Permission(action: .allow, http: http)])
+                let intention = Intention(source: "a", destination: "web", rule: rule)
+                let rules = DestinationRules(intentions: [intention], fallback: .deny)
+                gate = ConnectionGate(rules, readsRequests: true, after: gate)
+                return gate?.mark
+            }
+            return Set(marks).count
+        }
+        #expect(marks(widening) == 1)
+        #expect(marks(widening.reversed()) == widening.count)
     }
 
     @Test func aForgottenHistoryDoesNotBringItsFirstMarkBack() {

@@ -35,7 +35,7 @@ public struct EnvoyExtension: Sendable, Equatable {
     /// Unique among those of a proxy. It stays when only the script or the settings change.
     public private(set) var id: String = ""
     /// The error, beginning with its path within the extension. Only a later version can have stored such an entry.
-    public internal(set) var problem: String?
+    public var problem: String?
     public private(set) var proxyType: String = Self.sidecar
     public private(set) var isInbound: Bool = true
     public private(set) var target: Target?
@@ -43,9 +43,9 @@ public struct EnvoyExtension: Sendable, Equatable {
     public private(set) var location: Location = .last
     /// The filter that `location` refers to.
     public private(set) var neighbor: String = ""
-    public internal(set) var patches: [PropertyPatch] = []
+    public var patches: [PropertyPatch] = []
     /// In their normal form.
-    private(set) var arguments: [String: JSONValue] = [:]
+    public private(set) var arguments: [String: JSONValue] = [:]
 
     static let sidecar: String = "connect-proxy"
 

@@ -139,7 +139,7 @@ extension ProxyCore {
     mutating func look(forClustersOf services: Set<String>) {
         // A cluster follows the own name of each of its targets.
         let clusters: Set<String> = Set(services.flatMap { self.catalog.names.users(of: $0) })
-        for cluster in clusters.sorted() { self.look(for: cluster) }
+        for cluster in clusters.sorted() where self.catalog.destinations[cluster] != nil { self.look(for: cluster) }
     }
 
     /// Follows the instances of all targets of the cluster.

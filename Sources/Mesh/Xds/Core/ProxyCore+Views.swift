@@ -15,7 +15,8 @@ extension ProxyCore {
         var overview: CatalogOverview?
         /// The sources of endpoints, by cluster.
         var destinations: [String: Destination] = [:]
-        /// The catalog's names that each cluster needs, in lower case: the services themselves and their sidecars.
+        /// The catalog's names that each cluster needs, in lower case: the services themselves and their sidecars. A transparent
+        /// proxy needs those of the services that it may call.
         var names = Needs<String>()
         /// The instances under these names.
         var services: [String: CatalogService] = [:]

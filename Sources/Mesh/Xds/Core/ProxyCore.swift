@@ -165,6 +165,8 @@ public struct ProxyCore: Sendable {
         let (added, dropped) = self.needs.replace(self.proxies[id]?.needs ?? [], of: id)
         for case .source(let source) in added { self.follow(source) }
         between(&self)
+        // The addresses of a service's instances lead to its routes, also if those lead to none of them.
+        self.setNames(self.proxies[id]?.snapshot?.redirected?.services ?? [], far: [], of: "proxy \(id)")
         for need in dropped {
             switch need {
             case .source(let source): self.unfollow(source)

@@ -89,9 +89,9 @@ extension EnvoyCluster {
         // gets instances that fail their health checks. A written limit of 100% asks for failing fast instead.
         self.commonLbConfig.healthyPanicThreshold.value =
             self.outlierDetection.maxEjectionPercent.value < 100 ? ProxyDefaults.panicPercent : 0
+        self.ejectAtOnce()
         // The attempts of a connection leave a zone only when all its instances are ejected.
         let ejectsZones: Bool = settings.prefersNearby && !settings.protocol.isHTTP
-        if ejectsZones { self.ejectAtOnce() }
         if settings.settings.passiveHealthCheck == nil, !ejectsZones {
             self.outlierDetection.tolerateRestarts()
             self.outlierDetection.baseEjectionTime = Google_Protobuf_Duration(ProxyDefaults.ejectionTime)

@@ -14,9 +14,9 @@ from harness import Connection
 
 from . import model
 from .deployment import Deployment
-from .guards import allows, is_script
+from .guards import allows, intention, is_script
 from .matching import normalized
-from .world import DENIED, INSTANCES, SIDECAR, TCP_PORTS, UPSTREAMS, Block, Call, Entries, Outcome, at, entry
+from .world import CALLED, DENIED, INSTANCES, SIDECAR, TCP_PORTS, UPSTREAMS, Block, Call, Entries, Outcome, at, entry
 
 #: A way with this share is missed by so many calls once in 10^10 times.
 LARGE_SHARE, MOST_CALLS = 0.25, 80
@@ -59,6 +59,13 @@ def envoys(real: Deployment, call: Call) -> Difference | None:
         if not (ways := [way for way in ways if way.share >= LARGE_SHARE and seen not in way.outcomes]):
             return None
     return Difference("a share gets no calls", call, describe(seen, sorted(ways[0].outcomes)))
+
+
+def redirected(real: Deployment, call: Call) -> Difference | None:
+    """A transparent proxy treats a call like one to an upstream, if an intention allows the caller something there."""
+    deciding = intention(real.entries, call.source, CALLED[call.port])
+    actions = [one.get("Action") for one in [deciding, *at(deciding, "Permissions")]]
+    return envoys(real, call) if "allow" in actions else None
 
 
 # The commands know neither tokens nor extensions.

@@ -10,6 +10,7 @@ import time
 from collections.abc import Mapping
 
 from harness import Connection, Failed, Mesh, Request, eventually
+from harness.machines import MachineMesh
 from harness.meshes import KINDS
 from identity_provider import IdentityProvider
 
@@ -54,6 +55,8 @@ class Deployment:
         self.arrivals: dict[str, list[Arrival]] = {}
         #: The instance behind each port that `connect explain` can name.
         self.ports: dict[int, str] = {}
+        #: The port at which each instance is registered.
+        self.own_ports: dict[str, int] = {}
         #: What the names with a dollar sign stand for.
         self.texts = {name: f"function envoy_on_request(h) {code} end" for name, code in SCRIPTS.items()}
         for name, (signer, claims) in TOKENS.items():
@@ -74,18 +77,21 @@ class Deployment:
         for id, (service, version, health) in INSTANCES.items():
             respond, meta = functools.partial(self.respond, id), {"version": version}
             if service == "ext":
-                port = mesh.workload(respond).port
-                self.ports[port] = id
+                port = mesh.workload(respond, self.agent.host).port
+                self.ports[port], self.own_ports[id] = id, port
                 row = {"Service": service, "Port": port, "Meta": meta}
-                self.agent.put("/v1/catalog/register", {"Node": id, "Address": "127.0.0.1", "Service": row})
+                self.agent.put("/v1/catalog/register", {"Node": id, "Address": self.agent.host, "Service": row})
                 continue
             sidecar = {"SidecarService": {"Checks": [{"Name": "Fixed", "TTL": "240h", "Status": health}]}}
             instance = mesh.register(service, id=id, respond=respond, Meta=meta, Connect=sidecar, Check=None)
-            self.ports[instance.sidecar_port] = id
+            self.ports[instance.sidecar_port], self.own_ports[id] = id, instance.workload.port
             if health != "critical":
                 mesh.sidecar(instance)
         upstreams = [{"DestinationName": name, "LocalBindPort": port} for port, name in UPSTREAMS.items()]
-        self.caller = mesh.service(SIDECAR, upstreams=upstreams)
+        mode = {"Mode": "transparent"} if isinstance(mesh, MachineMesh) else {}
+        self.caller = mesh.service(SIDECAR, upstreams=upstreams, proxy=mode)
+        if isinstance(mesh, MachineMesh):
+            mesh.redirect(self.caller)
         mesh.gateway("api", GATEWAY)
         mesh.gateway("ingress", INGRESS)
         mesh.gateway("terminating", EXIT, services=["ext"]).wait()
@@ -157,6 +163,10 @@ class Deployment:
         return int(request.headers.get("x-status", 200)), ""
 
     def connect(self, call: Call) -> Connection:
+        if port := self.own_ports.get(call.dialed):
+            return Connection(f"http://{self.agent.host}:{port}")
+        if call.dialed:
+            return Connection(f"http://{call.dialed}.virtual.consul:80")
         return Connection(f"http://{'127.0.0.1' if call.source == SIDECAR else self.agent.host}:{call.port}")
 
     def send(self, call: Call, connection: Connection) -> tuple[Outcome, str]:

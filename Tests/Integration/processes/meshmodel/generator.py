@@ -9,6 +9,7 @@ from typing import Any
 
 from . import fields, model
 from .world import (
+    CALLED,
     DEAD_PORT,
     EXIT,
     GATEWAY,
@@ -17,6 +18,7 @@ from .world import (
     INGRESS,
     INGRESS_PORT,
     INGRESS_TCP_PORT,
+    INSTANCES,
     JUDGE_PORT,
     PROVIDERS,
     SCRIPTS,
@@ -371,6 +373,25 @@ class Generator:
         other = self.entries()
         key = self.one(*(key for key in entries | other if entries.get(key) != other.get(key)))
         return dict(pruned({**entries, key: other.get(key)}))
+
+    def for_transparent_proxy(self, entries: Entries) -> Entries:
+        """Only `ext` may be dialed directly: the other instances would each need a machine."""
+        direct = {
+            "Kind": "service-defaults",
+            "Name": "ext",
+            "Protocol": "http",
+            "TransparentProxy": {"DialedDirectly": self.one(True, False)},
+        }
+        mesh = {"Kind": "mesh", **entries.get(("mesh", "mesh"), {})}
+        mesh["TransparentProxy"] = {"MeshDestinationsOnly": self.one(True, False)}
+        return {**entries, ("service-defaults", "ext"): direct, ("mesh", "mesh"): mesh}
+
+    def redirected_call(self) -> Call:
+        """It goes to the virtual address of a service, or to the address of one of its instances."""
+        port = self.one(*CALLED)
+        instances = [id for id, place in INSTANCES.items() if place.service == CALLED[port]]
+        call = next(one for one in iter(self.call, None) if one.source == SIDECAR)
+        return call.but(port=port, dialed=self.one(CALLED[port], *instances))
 
     def call(self) -> Call:
         doors = [(SIDECAR, port) for port in UPSTREAMS] + [(GATEWAY, GATEWAY_PORT), (GATEWAY, GATEWAY_TCP_PORT)]

@@ -8,6 +8,7 @@ from . import gateways
 from .guards import allows, demands_of, filtered, filters, satisfies, stops_connections, verified
 from .matching import changed, hides_dots, is_unclear, matches, normalized, readings, rewritten
 from .world import (
+    CALLED,
     CLOSED,
     DENIED,
     GATEWAY,
@@ -15,7 +16,6 @@ from .world import (
     INSTANCES,
     SIDECAR,
     TCP_PORTS,
-    UPSTREAMS,
     WATCHED,
     Arrival,
     Block,
@@ -249,7 +249,7 @@ def predict(near: Entries, sent: Call, far: Entries | None = None) -> list[Way]:
         return ends(CLOSED) if is_stopped or not allows(far, "db", sent, {}) else [Way(1, {served("db-1", sent)})]
     if sent.source == SIDECAR:
         sent, asked, refusal = filtered(filters(near, SIDECAR, "outbound"), sent)
-        route = routed(near, UPSTREAMS[sent.port], sent)
+        route = routed(near, CALLED[sent.port], sent)
         return ends(refusal, asked) if refusal else forwarded(near, far, route, sent, asked, {})
     if not (call := normalized(near, sent)):
         return ends(400)

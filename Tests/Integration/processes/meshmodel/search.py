@@ -20,6 +20,7 @@ from .world import SIDECAR, Call, Entries
 #: The seeds of a run without variables. Most have shown a fault.
 USUAL_SEEDS: list[int] = [1, 2, 18, 21, 36, 38, 126, 138, 450, 460, 569, 570, 900014, 901031]
 CALLS, CHANGES = 60, 2
+WITH_ENVOYS: list[Check] = [checks.envoys, checks.redirected]
 #: How many seconds a change may take to arrive, and how many go into shrinking one failure.
 PATIENCE = float(os.environ.get("MODEL_PATIENCE", "10"))
 SHRINKING = float(os.environ.get("MODEL_SHRINKING", "60"))
@@ -104,14 +105,14 @@ class Search:
         whole = dict(self.real.entries)
 
         def shows(call: Call) -> Difference | None:
-            again = (check(self.real, call) for _ in range(4 if check is checks.envoys else 1))
+            again = (check(self.real, call) for _ in range(4 if check in WITH_ENVOYS else 1))
             return next((one for one in again if one and one.kind == found.kind), None)
 
         call = shrink_call(found.call, lambda call: bool(shows(call)))
         wanted = admissions(whole, call)
         small = shrink(
             whole,
-            lambda entries: check is not checks.envoys or admissions(entries, call) == wanted,
+            lambda entries: check not in WITH_ENVOYS or admissions(entries, call) == wanted,
             lambda entries: self.accepts(entries) and bool(shows(call)),
             SHRINKING,
         )
@@ -141,3 +142,13 @@ class Search:
 
         small = shrink(before, is_alike, fails, SHRINKING)
         return f"{report(found, small)}\nthen {json.dumps(after[key]) if key in after else f'{key} is deleted'}"
+
+
+class TransparentSearch(Search):
+    """The caller's machine redirects its connections, so it calls virtual addresses and those of instances."""
+
+    def play(self, seed: int) -> str:
+        generator = Generator(seed)
+        self.real.write(generator.for_transparent_proxy(generator.entries()))
+        self.real.settle()
+        return self.compare(checks.redirected, [generator.redirected_call() for _ in range(CALLS)])

@@ -26,6 +26,8 @@ INSTANCES: dict[str, Place] = {
 }
 SIDECAR, GATEWAY, INGRESS, EXIT = "web", "front", "door", "exit"
 UPSTREAMS: dict[int, str] = {7001: "api", 7002: "alt", 7003: "db"}
+#: A transparent sidecar also reaches `ext`. Nothing listens at its port here.
+CALLED: dict[int, str] = {**UPSTREAMS, 7004: "ext"}
 GATEWAY_PORT, GATEWAY_TCP_PORT, INGRESS_PORT, INGRESS_TCP_PORT = 7011, 7013, 7021, 7023
 TCP_PORTS: set[int] = {7003, GATEWAY_TCP_PORT, INGRESS_TCP_PORT}
 #: The authorization server denies each path that has the word. Nothing listens at the second port.
@@ -67,6 +69,8 @@ class Call:
     path: str = "/"
     query: tuple[str, ...] = ()
     headers: Lines = ()
+    #: The service or the instance whose address is called instead of the port. The machine redirects such a call.
+    dialed: str = ""
 
     @property
     def target(self) -> str:

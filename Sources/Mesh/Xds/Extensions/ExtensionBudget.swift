@@ -1,22 +1,22 @@
 import JSON
+import MeshPolicy
 
 /// Bounds the work for the extensions of one proxy. An agent configures its proxies in turn, so the others wait for that work.
-public enum ExtensionBudget {
-    /// Both limits are for each direction.
-    fileprivate static let maxCount: Int = 256
+enum ExtensionBudget {
+    /// For each direction.
     private static let maxWork: Int = 8_192
 
     /// The extensions that a proxy applies. The first that does not fit stays with a `problem`, and later ones are left out.
     /// If one of those fails closed, it alone stays, and denies all calls of its direction.
     /// - Parameter chains: the number of filter chains that get each inbound, and each outbound extension.
-    public static func fit(
+    static func fit(
         _ all: [EnvoyExtension], proxyType: String, chains: (inbound: Int, outbound: Int)
     ) -> [EnvoyExtension] {
         var kept: [EnvoyExtension?] = all
         for (isInbound, copies) in [(true, chains.inbound), (false, chains.outbound)] {
             let places: [Int] = all.indices.filter { all[$0].proxyType == proxyType && all[$0].isInbound == isInbound }
             var (count, work): (Int, Int) = (0, 0)
-            for place in places.prefix(Self.maxCount) {
+            for place in places.prefix(EnvoyExtension.maxCount) {
                 work += all[place].work(chains: copies, upstreams: chains.outbound)
                 if work <= Self.maxWork { count += 1 }
             }
@@ -53,26 +53,5 @@ extension JSONValue {
         case .array(let values): values.reduce(64) { $0 + $1.encodingCost }
         case .object(let fields): fields.reduce(64) { $0 + $1.name.utf8.count + $1.value.encodingCost }
         }
-    }
-}
-
-extension ConfigEntry {
-    /// The warnings about the work that the entry's extensions cause.
-    public func extensionWarnings(after old: ConfigEntry?) -> [String] {
-        let all: [EnvoyExtension] = EnvoyExtension.all(in: self.fields)
-        let earlier: [EnvoyExtension] = old.map { EnvoyExtension.all(in: $0.fields) } ?? []
-        var warnings: [String] = []
-        let groups: [String: [EnvoyExtension]] = Dictionary(grouping: all) { "\($0.proxyType) \($0.isInbound)" }
-        if groups.values.contains(where: { $0.count > ExtensionBudget.maxCount }) {
-            warnings.append(
-                "a proxy applies only \(ExtensionBudget.maxCount) EnvoyExtensions in each direction. "
-                    + "It denies all calls if a further one is Required or ext-authz")
-        }
-        if all.contains(where: { $0.kind == .wasm && !earlier.contains($0) }) {
-            warnings.append(
-                "a Wasm module that hangs blocks Envoy, and then new intentions don't apply. "
-                    + "serai connect status shows whether the proxies have loaded it")
-        }
-        return warnings
     }
 }
