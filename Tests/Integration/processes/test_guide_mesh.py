@@ -77,7 +77,7 @@ def operator(terminal, here):
 def certificate(folder):
     """`shop.pem` and `shop.key` in `folder`. The certificate is its own CA."""
     key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", folder / "shop.key"]
-    names = ["-subj", f"/CN={SHOP}", "-addext", f"subjectAltName=DNS:{SHOP}"]
+    names = ["-subj", f"/CN={SHOP}", "-addext", f"subjectAltName=DNS:{SHOP},IP:{OUTSIDE}"]
     openssl("req", "-x509", *key, *names, "-out", folder / "shop.pem")
     return folder / "shop.pem"
 

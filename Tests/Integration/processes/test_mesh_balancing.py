@@ -28,16 +28,17 @@ def texts(web, count=40):
     return [web.call("shop").text for _ in range(count)]
 
 
-def test_one_of_two_instances_is_ejected_but_never_the_last(shop):
+def test_failing_instances_are_ejected_and_get_calls_again_if_no_other_is_left(shop):
     web, one, two = shop
     before = web.envoy.stat("upstream_cx_none_healthy")
     two.workload.respond = lambda _: (500, "two fails")
     eventually(lambda: texts(web), lambda found: set(found) == {"one"})
     assert web.envoy.stat("outlier_detection.ejections_active") == 1
     one.workload.respond = lambda _: (500, "one fails")
-    assert set(texts(web)) == {"one fails"}
+    assert set(texts(web)) == {"one fails", "two fails"}
+    assert web.envoy.stat("outlier_detection.ejections_enforced_total") >= 2
 
-    # Only the ejected instance is left.
+    # Only an ejected instance is left.
     one.workload.respond, two.workload.respond = lambda _: "one", lambda _: "two"
     one.node.put("/v1/agent/service/deregister/one", token=one.token)
     eventually(lambda: texts(web), lambda found: set(found) == {"two"})
