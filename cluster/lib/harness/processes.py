@@ -10,7 +10,7 @@ import subprocess
 from collections.abc import Iterable, Mapping
 
 from . import harm
-from .waiting import Failed
+from .waiting import Failed, eventually
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 SERAI = str(pathlib.Path(os.environ.get("SERAI", ROOT / ".build/release/serai")).absolute())
@@ -95,9 +95,13 @@ class Process:
         return self.log.read_text(errors="replace")
 
     def send(self, number: signal.Signals) -> None:
-        """Sends a signal to the program and its children."""
-        if self.is_running:
-            os.killpg(self.child.pid, number)
+        """Sends a signal to the program and its children. After SIGSTOP, no thread of the program runs any more."""
+        if not self.is_running:
+            return
+        os.killpg(self.child.pid, number)
+        if number == signal.SIGSTOP:
+            states = os.WSTOPPED | os.WEXITED | os.WNOHANG | os.WNOWAIT
+            eventually(lambda: os.waitid(os.P_PID, self.child.pid, states), what="the program has stopped", pause=0.001)
 
     def stop(self, number: signal.Signals = signal.SIGTERM) -> None:
         """Returns when the program has ended. It is killed after 20 s."""
