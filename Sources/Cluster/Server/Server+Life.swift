@@ -299,6 +299,7 @@ extension Server {
     public func stop() async {
         let life = self.life.withLock { life -> Life? in
             if life.isStopping { return nil }
+            life.listener?.beginShutdown()
             life.isStopping = true
             let before = life
             life.listener = nil

@@ -99,10 +99,14 @@ public final class PeerListener: Sendable {
     /// The count grows with each connection whose peer becomes known.
     public var greetingCount: UInt64 { self.accepted.greetingCount }
 
+    /// Call this before the node begins to stop. That makes forwarded requests fail, which another server could answer. So from
+    /// now on, no HTTP status of 500 or more is sent: the caller loses the connection, and repeats what is safe to repeat.
+    public func beginShutdown() { self.accepted.isShutDown.store(true, ordering: .sequentiallyConsistent) }
+
     /// Stops listening and closes every connection. Returns when the listening socket is closed.
     public func shutdown() async {
+        self.beginShutdown()
         try? await self.channel.close().get()
-        self.accepted.isShutDown.store(true, ordering: .sequentiallyConsistent)
         self.accepted.close { _ in true }
     }
 }

@@ -2,6 +2,7 @@ import FoundationEssentials
 import NIOConcurrencyHelpers
 import NIOCore
 import Protocol
+import Synchronization
 import Threads
 import Units
 
@@ -31,6 +32,7 @@ final class Replies: Sendable {
     private let state: NIOLockedValueBox<State>
     private let handler: NIOLoopBound<AcceptorHandler>
     private let eventLoop: any EventLoop
+    private let connections: AcceptedConnections
     private let limit: Int
     /// The most bytes of one response.
     private let largest: Int
@@ -44,6 +46,7 @@ final class Replies: Sendable {
         self.state = NIOLockedValueBox(State(ready: ReplyQueue(budget)))
         self.handler = NIOLoopBound(handler, eventLoop: eventLoop)
         self.eventLoop = eventLoop
+        self.connections = handler.surroundings.registry
         self.limit = settings.inboundCallsMax
         self.largest = settings.frameBytes.rawValue - FrameWriter.overhead
     }
@@ -92,6 +95,8 @@ final class Replies: Sendable {
 
     /// Only the first answer to a call counts; others are ignored.
     func finish(_ call: UInt64, _ response: PeerResponse, overflow: ReplyQueue.Overflow = .fail) {
+        // `PeerListener.beginShutdown` has the reason.
+        if self.connections.isShutDown.load(ordering: .sequentiallyConsistent), response.http.status >= 500 { return }
         // A large response is encoded here, by the thread that has made it.
         let payload: ReplyQueue.Payload =
             ReplyQueue.isSmall(response) ? .small(response) : .encoded(self.encode(response))

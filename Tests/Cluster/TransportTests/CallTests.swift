@@ -117,6 +117,26 @@ import Units
         await server.stop()
     }
 
+    @Test func aStoppingServerSendsNoFailureThatAnotherServerCouldAvoid() async throws {
+        let cluster = try TestCluster()
+        let handler = Recorder(answer: { request, _ in
+            var response = Recorder.echo(request)
+            if request.http.body.isEmpty { response.http.status = 503 }
+            return response
+        })
+        let server = try await TestServer(cluster, handler: handler)
+        let client = try TestClient(cluster)
+        let connection = try client.pool.connection(to: server.address)
+        #expect(try await connection.call(httpRequest(), timeout: .seconds(30)).http.status == 503)
+        server.listener.beginShutdown()
+        async let failure = callFailure(connection)
+        try await eventually("the request has arrived") { handler.seen.requests == 2 }
+        #expect(try await connection.call(httpRequest([1]), timeout: .seconds(30)).http.status == 200)
+        await server.stop()
+        #expect(await failure?.surelyNotSent == false)
+        client.pool.shutdown()
+    }
+
     @Test func aCancelledTaskFreesTheOtherSide() async throws {
         let cluster = try TestCluster()
         let server = try await TestServer(cluster, handler: Recorder(answer: waitForCancellation))
