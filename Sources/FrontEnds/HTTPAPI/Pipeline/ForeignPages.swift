@@ -16,19 +16,21 @@ extension HTTPAPI {
     /// tell a browser from a program.
     func refuseForeignRead(_ request: APIRequest) throws(APIError) {
         let headers: RequestHeaders = request.received.headers
-        // Nearly all requests name an IPv4 address.
-        if headers.host.utf8.allSatisfy({ $0 >= UInt8(ascii: ".") && $0 <= UInt8(ascii: ":") }) { return }
-        guard request.method.isRead, !request.isFromAgent, !request.client.isEncrypted,
-            request.client.isAtLoopback || headers.seemsBrowser, !self.isOwn(headers.host)
+        // Nearly all requests name an address, or a name without a dot such as localhost.
+        guard headers.host.utf8.contains(UInt8(ascii: ".")),
+            !headers.host.utf8.allSatisfy({ $0 >= UInt8(ascii: ".") && $0 <= UInt8(ascii: ":") }),
+            request.method.isRead, !request.isFromAgent, !request.client.isEncrypted,
+            request.client.isAtLoopback || headers.seemsBrowser
         else { return }
+        // An unknown token opens less than none.
+        let hasToken: Bool = !request.token.isEmpty && request.token != AccessToken.anonymousSecret
+        if hasToken && self.callers.isEnabled && !self.callers.awaitsFirstServer { return }
         let name: String = Self.name(in: headers.host)
         // Nobody can register these in the public DNS.
         if !name.contains(".") || [".localhost", ".local", ".internal", ".svc"].contains(where: name.hasSuffix) {
             return
         }
-        // An unknown token opens less than none.
-        let hasToken: Bool = !request.token.isEmpty && request.token != AccessToken.anonymousSecret
-        if hasToken && self.callers.isEnabled && !self.callers.awaitsFirstServer { return }
+        if self.isOwn(headers.host) { return }
         if !self.isOpen(to: headers.pageOrigin) { throw .foreignName(headers.host) }
     }
 
