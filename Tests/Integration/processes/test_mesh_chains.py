@@ -169,3 +169,18 @@ def test_each_answer_of_envoy_is_one_that_connect_explain_names(cluster, mesh):
                 counts[found[0]] += 1
                 assert found in wanted, "\n".join([f"{method} {path} {headers}", *map(json.dumps, written)])
     assert min(counts[200], counts[403]) >= 5, "one status hardly ever came about, so this proves little"
+
+
+def test_an_exact_parameter_matches_however_it_is_encoded(mesh):
+    mesh.use_http()
+    mesh.allow("web", "api")
+    route = {"QueryParam": [{"Name": "user", "Exact": "zoë m+1@b.c"}], "PathPrefix": "/"}
+    routes = [{"Match": {"HTTP": route}, "Destination": {"PrefixRewrite": "/known"}}]
+    mesh.write({"Kind": "service-router", "Name": "api", "Routes": routes})
+    api = mesh.service("api", respond=lambda asked: f"api {asked.path}")
+    web, names = mesh.service("web", upstreams=["api"]), {f"{api.node.host}:{api.sidecar_port}": "api"}
+    web.reaches("api")
+    same = ["zo%C3%AB+m%2B1%40b.c", "zo%c3%ab%20m%2b1@b.c", "zo%C3%AB%20m+1%40b.c"]
+    for value in [*same, "zo%C3%AB+m%2B1%40bxc", "zo%C3%AB+m%201%40b.c", "zo%C3%AB+m%2B1%2540b.c"]:
+        wanted = (200, "api", f"/{'known' * (value in same)}?user={value}")
+        assert {send(web, f"/?user={value}")} == explained(web, names, f"/?user={value}", "GET", {}) == {wanted}

@@ -1,3 +1,5 @@
+import Units
+
 // Envoy's rules for choosing a route, which differ from those of its access control.
 
 extension RouteMatch {
@@ -6,7 +8,7 @@ extension RouteMatch {
         self.pathFits(request)
             && (self.methods.isEmpty || self.methods.contains(request.method))
             && self.headers.allSatisfy { $0.fits(header: request) }
-            && self.parameters.allSatisfy { $0.fits(parameter: request.firstParameter($0.name)) }
+            && self.parameters.allSatisfy { $0.inQuery.fits(parameter: request.firstParameter($0.name)) }
     }
 
     fileprivate func pathFits(_ request: RequestFacts) -> Bool {
@@ -23,6 +25,21 @@ extension RouteMatch {
 }
 
 extension RouteMatch.Test {
+    /// Envoy tests a parameter as it was sent. So an exact value takes each way to encode its special characters.
+    public var inQuery: Self {
+        guard case .exact(let text) = self.value, PercentEncoding.of(text) != text else { return self }
+        let spellings: [String] = text.unicodeScalars.map { scalar in
+            let (plain, encoded): (String, String) = (
+                quotedExpression(String(scalar)), PercentEncoding.of(String(scalar))
+            )
+            guard encoded.hasPrefix("%") else { return plain }
+            let inEitherCase: String = encoded.map { $0.isLetter ? "[\($0.uppercased())\($0.lowercased())]" : "\($0)" }
+                .joined()
+            return "(?:\(plain)|\(inEitherCase)\(scalar == " " ? #"|\+"# : ""))"
+        }
+        return Self(name: self.name, value: .regex(spellings.joined()))
+    }
+
     /// Routes see the lines of a header joined by commas.
     fileprivate func fits(header request: RequestFacts) -> Bool {
         let lines = request.header(self.name)

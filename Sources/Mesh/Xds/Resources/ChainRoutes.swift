@@ -142,7 +142,7 @@ extension EnvoyRouteMatch {
             method.stringMatch = .regex(match.methods.map(quotedExpression).joined(separator: "|"))
             self.headers.append(method)
         }
-        self.queryParameters = match.parameters.map(EnvoyQueryParameterMatcher.init)
+        self.queryParameters = match.parameters.map { EnvoyQueryParameterMatcher($0.inQuery) }
     }
 }
 
