@@ -284,6 +284,10 @@ let modules: [Module] = [
     Module(
         path: "Mesh/EnvoyMessages", imports: ["Units", "EnvoyProtocol", "MeshPolicy"], products: [protobuf],
         tested: false),
+    Module(
+        path: "Mesh/Revocation",
+        imports: ["Cryptography", "Units", "JSON", "EnvoyProtocol", "EnvoyMessages", "MeshPolicy"],
+        products: [protobuf], tested: false),
     Module(path: "Mesh/EnvoyMetrics", imports: ["Units", "LocalAgent"]),
     Module(
         path: "Mesh/Xds",
@@ -291,7 +295,7 @@ let modules: [Module] = [
             "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
             "CatalogFilters", "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA",
             "LocalAgent", "Files", "Transport", "MeshAddresses", "Threads", "Sockets", "EnvoyMetrics",
-            "EnvoyMessages",
+            "EnvoyMessages", "Revocation",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testImports: ["HCL"]),
@@ -621,7 +625,7 @@ for module in modules where wanted?.contains(module.name) ?? true {
     let path = module.folder
     switch module.kind {
     case .library:
-        let excluded = module.name == "Protocol" ? ["Schemas", "generate"] : []
+        let excluded = ["Protocol": ["Schemas", "generate"], "Revocation": ["Wasm", "generate"]][module.name] ?? []
         targets.append(
             .target(
                 name: module.name, dependencies: below, path: path, exclude: excluded,

@@ -107,3 +107,11 @@ extension Google_Protobuf_Any {
         self.value = try message.serializedBytes(options: options)
     }
 }
+
+extension Google_Protobuf_Any {
+    public init(_ settings: EnvoyExtension.Settings) {
+        self.init()
+        self.typeURL = "type.googleapis.com/xds.type.v3.TypedStruct"
+        self.value = Data(settings.typedStruct)
+    }
+}

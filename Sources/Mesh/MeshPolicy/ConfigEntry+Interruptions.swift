@@ -5,9 +5,6 @@ import Units
 // connections that would still be allowed. A test over all fields holds this list equal to what proxies get.
 
 extension ConfigEntry {
-    public static let revocationWarning: String =
-        "this change also closes the open connections and streams of allowed callers, after Envoy's drain time"
-
     /// A sentence for each field whose change closes such connections. Nil stands for an entry that does not exist.
     /// - Parameter defaults: the `proxy-defaults`, if they are known.
     public static func interruptions(
@@ -24,10 +21,8 @@ extension ConfigEntry {
         case .mesh: fields = MeshSettings(new.fields).interruptions(after: MeshSettings(old.fields))
         case .ingressGateway: fields = IngressGateway(new).ports.interruptions(after: IngressGateway(old).ports)
         case .apiGateway: fields = new.gatewayPorts.interruptions(after: old.gatewayPorts)
-        case .serviceIntentions:
-            return change.revokes ? [Self.revocationWarning] : []
         case .exportedServices, .fileSystemCertificate, .httpRoute, .inlineCertificate, .jwtProvider, .serviceResolver,
-            .serviceRouter, .serviceSplitter, .tcpRoute, .terminatingGateway:
+            .serviceIntentions, .serviceRouter, .serviceSplitter, .tcpRoute, .terminatingGateway:
             break
         }
         if let defaults, old.readsRequests(defaults) == new.readsRequests(defaults) {
@@ -102,26 +97,6 @@ private struct Change {
             "balance_inbound_connections", "bind_address", "bind_port", EdgeSettings.Key.trustedProxies.rawValue,
             EdgeSettings.Key.trustedHops.rawValue, EdgeSettings.Key.proxyProtocol.rawValue)
         return (config.changedProtocol("protocol") + keys).map { "Config.\($0)" }
-    }
-
-    /// True if a source may lose some of its access: it gets a `deny`, or what has allowed it is gone or is another.
-    var revokes: Bool {
-        func rules(_ fields: EntryFields) -> [String: EntryFields] {
-            Dictionary(fields.list("Sources").map { ($0.nameAndPeer, $0) }) { first, _ in first }
-        }
-        let (old, new): ([String: EntryFields], [String: EntryFields]) = (rules(self.old), rules(self.new))
-        if !old.isEmpty, self.new.has("JWT"), !self.changed("JWT").isEmpty { return true }
-        return Set(old.keys).union(new.keys).contains { name in
-            let (before, after): (String?, String?) = (old[name]?.text("Action"), new[name]?.text("Action"))
-            if before == "deny" || after == "allow" { return false }
-            guard let old = old[name] else { return after == "deny" }
-            guard let new = new[name], before == after else { return true }
-            let permissions: [[Permission]] = [old, new].map { $0.list("Permissions").map { Permission($0) } }
-            return !permissions[1].starts(with: permissions[0]) { (now: Permission, was: Permission) -> Bool in
-                let bothAllow: Bool = now.action == .allow && was.action == .allow && now.token == nil
-                return now == was || bothAllow && PermissionScope(now).includes(PermissionScope(was))
-            }
-        }
     }
 }
 

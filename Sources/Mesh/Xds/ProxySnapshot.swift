@@ -1,5 +1,6 @@
 import LocalAgent
 import MeshPolicy
+import Revocation
 import Units
 
 /// Everything that a proxy's configuration depends on, except for the instances of its upstreams and the certificates.
@@ -27,7 +28,7 @@ public struct ProxySnapshot: Sendable, Equatable {
     var expectsPorts: Bool = false
     var exposedChecks: [ExposedCheck] = []
     /// The marks of its `ConnectionGate`s, by `Entrance.gate`.
-    public var gateMarks: [String: String] = [:]
+    public var gateMarks: [String: CallerMarks] = [:]
     /// True if the proxy's node advertises an IPv6 address.
     public var isOnIPv6: Bool = false
     /// What the proxy was told to do and does not do.

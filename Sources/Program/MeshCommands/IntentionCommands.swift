@@ -83,10 +83,6 @@ enum IntentionPath {
     }
 }
 
-private func warnOfRevocation(at service: String) {
-    Output.error("Warning: \(service): \(ConfigEntry.revocationWarning)")
-}
-
 struct IntentionCreate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Allows or denies connections from one service to another")
@@ -127,9 +123,6 @@ struct IntentionCreate: AsyncParsableCommand {
                     try await client.demand(
                         .PUT, IntentionPath.exact, query: pair, body: Array(body), failing: failing
                     ).showWarning()
-                    if intention.Action == "deny", (try? existing.decoded(IntentionRow.self))?.Action != "deny" {
-                        warnOfRevocation(at: intention.DestinationName)
-                    }
                     // Like Consul, this prints no result, because the intention was replaced and not created.
                     continue
                 }
@@ -143,7 +136,6 @@ struct IntentionCreate: AsyncParsableCommand {
                 throw CommandFailure("\(failure)\nAdd -replace to replace this intention.")
             }
             self.api.showStep("Created: \(intention.text)")
-            if intention.Action == "deny" { warnOfRevocation(at: intention.DestinationName) }
         }
         self.api.showAllDone()
         for destination in destinations.sorted() {
@@ -238,10 +230,9 @@ struct IntentionDelete: AsyncParsableCommand {
         self.api.showDone("Intention deleted.")
         guard let old = try? found.decoded(IntentionRow.self) else {
             return Output.error(
-                "Warning: the old intention could not be read, so it is unknown whether this change closes open connections"
+                "Warning: the old intention could not be read, so it is unknown whether all proxies have this change"
             )
         }
-        if old.Action != "deny" { warnOfRevocation(at: old.DestinationName) }
         await client.warnOfOutdatedProxies(of: old.DestinationName)
     }
 }

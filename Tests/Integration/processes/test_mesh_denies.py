@@ -1,7 +1,9 @@
-# takes: 170 s
-# needs: envoy, envoy 1.37.0
-"""A deny ends traffic. A seed chooses intentions and faults, while callers hold connections on which they only listen.
+# takes: 240 s
+# needs: envoy, envoy 1.36.4, envoy 1.37.0
+"""A deny ends the traffic of its caller, and no other.
 
+A seed chooses intentions and faults, while callers hold connections on which they only listen. Envoy has its own drain
+time of ten minutes, as under Nomad.
 DENY_STEPS sets the length of each sequence.
 """
 
@@ -12,166 +14,25 @@ import json
 import os
 import random
 import socket
-import socketserver
-import threading
 import time
 
 import pytest
-from harness import PRODUCTION, Load, Token, eventually, find_envoy, free_port, run, stays
+from feeds import CALLERS, GRACE, Scene, feed
+from harness import PRODUCTION, Load, Token, eventually, free_port, run, stays
 from harness.waiting import SEED
 
 SETTING = PRODUCTION.sized(servers=1, agents=1)
-#: One name begins with another, and one needs an escape in its certificate.
-CALLERS = ["shop", "shop-eu", "sh", "till 1"]
 STEPS = int(os.environ.get("DENY_STEPS", "5"))
-#: `serai connect envoy` lets Envoy drain a changed chain for 3 s.
-DRAIN = 3.5
-GREETINGS = {
-    "tcp": [b""],
-    "http": [
-        b"GET /feed HTTP/1.1\r\nHost: feed\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n",
-        b"GET /feed HTTP/1.1\r\nHost: feed\r\n\r\n",
-    ],
-}
 
 
-class Feed(socketserver.StreamRequestHandler):
-    """Sends records without end. With HTTP, a request for another path than /feed gets a short response."""
-
-    def handle(self):
-        with contextlib.suppress(OSError):
-            while self.server.protocol == "http":
-                head = b"".join(iter(lambda: self.rfile.readline().rstrip(), b"")).lower()
-                if not head:
-                    return
-                if b"websocket" in head:
-                    self.wfile.write(b"HTTP/1.1 101 OK\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n")
-                    break
-                if head.startswith(b"get /feed"):
-                    self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n")
-                    break
-                time.sleep(0.2)
-                self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
-            while True:
-                self.wfile.write(b"record\n")
-                time.sleep(0.1)
-
-
-class Listener:
-    """One connection of a caller that needs no sidecar, because it has its certificate."""
-
-    def __init__(self, address, tls, server_name, greeting):
-        self.received, self.ended = b"", threading.Event()
-        self.thread = threading.Thread(target=self.read, args=(address, tls, server_name, greeting), daemon=True)
-        self.thread.start()
-
-    def read(self, address, tls, server_name, greeting):
-        with (
-            contextlib.suppress(OSError),
-            tls.wrap_socket(socket.create_connection(address, 30), server_hostname=server_name) as link,
-        ):
-            link.sendall(greeting)
-            while not self.ended.is_set() and (data := link.recv(4096)) and b" 403 " not in data:
-                self.received += data
-        self.ended.set()
-
-    def is_served(self):
-        eventually(lambda: self.ended.is_set() or b"record" in self.received, pause=0.02)
-        return b"record" in self.received
-
-
-@contextlib.contextmanager
-def feed(protocol):
-    with socketserver.ThreadingTCPServer(("127.0.0.1", free_port()), Feed) as server:
-        server.protocol, server.daemon_threads = protocol, True
-        threading.Thread(target=server.serve_forever, args=(0.1,), daemon=True).start()
-        yield server.server_address[1]
-        server.shutdown()
-
-
-class Scene:
-    def __init__(self, mesh, protocol, proxy, port):
-        self.mesh, self.protocol, self.node = mesh, protocol, mesh.cluster.agent()
-        mesh.write({"Kind": "service-defaults", "Name": "feed", "Protocol": protocol, "LocalRequestTimeoutMs": 10**6})
-        self.rules, self.held = {}, {}
-        self.write({"shop": "allow", "sh": "allow"})
-        self.token = mesh.cluster.token(services=["feed", "exit"])
-        if proxy == "terminating":
-            row = {"Node": "outside", "Address": "127.0.0.1", "Service": {"Service": "feed", "Port": port}}
-            self.node.put("/v1/catalog/register", row)
-            mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": "feed"}]})
-            mesh.gateway("terminating", "exit", services=["feed"]).wait()
-            self.id, self.faults = "exit", ["deregister", "restart"]
-        else:
-            program = {"envoy": True, "built-in": False}.get(proxy) if proxy[0] != "1" else find_envoy(proxy)
-            self.envoy = mesh.sidecar(mesh.register("feed", Port=port, Check=None), envoy=program, token=self.token)
-            self.envoy.wait()
-            self.id, self.faults = "feed-sidecar-proxy", ["end token", "deregister", "restart"]
-        self.address = self.node.host, self.node.get(f"/v1/agent/service/{self.id}")["Port"]
-        self.server_name = "feed.default.dc1.internal." + self.node.get("/v1/connect/ca/roots")["TrustDomain"]
-        leaves = {name: self.node.get("/v1/agent/connect/ca/leaf/" + name.replace(" ", "%20")) for name in CALLERS}
-        self.clients = {name: mesh.client(leaf["CertPEM"] + leaf["PrivateKeyPEM"]) for name, leaf in leaves.items()}
-
-    def write(self, rules):
-        """`paths` allows all but the feed. The service `web` is always allowed."""
-        permissions = [
-            {"Action": "deny", "HTTP": {"PathExact": "/feed"}},
-            {"Action": "allow", "HTTP": {"PathPrefix": "/"}},
-        ]
-        sources = [
-            {"Name": name, **({"Permissions": permissions} if rule == "paths" else {"Action": rule})}
-            for name, rule in {**rules, "web": "allow"}.items()
-        ]
-        self.mesh.write({"Kind": "service-intentions", "Name": "feed", "Sources": sources})
-        self.rules = rules
-
-    def allows(self, name):
-        return self.rules.get(name, self.rules.get("*")) == "allow"
-
-    def connect(self, name):
-        return [Listener(self.address, self.clients[name], self.server_name, one) for one in GREETINGS[self.protocol]]
-
-    def strike(self, fault):
-        if fault == "end token":
-            self.node.delete(f"/v1/acl/token/{self.token.accessor}")
-            eventually(lambda: self.id not in self.node.ask("/v1/agent/connect/proxies").text)
-        elif fault == "deregister":
-            self.node.put(f"/v1/agent/service/deregister/{self.id}")
-        else:
-            self.node.stop()
-            self.node.start()
-
-    def check(self):
-        """Open connections of denied callers end, and new ones get no byte. Allowed callers are served."""
-        for name in CALLERS:
-            if not self.allows(name):
-                for one in self.held.pop(name, []):
-                    eventually(one.ended.is_set, what=f"a connection of {name} ends")
-        for name in CALLERS:
-
-            def is_right(name=name):
-                links = self.connect(name)
-                served = [one.is_served() for one in links]
-                for one in links:
-                    one.ended.set()
-                return served == [self.allows(name)] * len(links)
-
-            eventually(is_right, what=f"{name} is {'served' if self.allows(name) else 'refused'}")
-
-    def hold(self):
-        for name in filter(self.allows, CALLERS):
-            for one in self.held.get(name, []):
-                one.ended.set()
-            self.held[name] = self.connect(name)
-            assert all(one.is_served() for one in self.held[name])
-
-    def holds_all(self):
-        return not any(one.ended.is_set() for links in self.held.values() for one in links)
+@pytest.fixture(autouse=True)
+def _long_drain(mesh):
+    mesh.drain_seconds = 600
 
 
 @pytest.mark.parametrize(
     ("protocol", "proxy"),
-    [*itertools.product(["tcp", "http"], ["envoy", "1.37.0", "terminating"]), ("tcp", "built-in")],
+    [*itertools.product(["tcp", "http"], ["envoy", "1.36.4", "1.37.0", "terminating"]), ("tcp", "built-in")],
 )
 def test_only_allowed_callers_are_served(cluster, mesh, protocol, proxy):
     cluster.expect("refused a proxy", "ACL not found", "may still enforce old intentions")
@@ -190,8 +51,7 @@ def test_only_allowed_callers_are_served(cluster, mesh, protocol, proxy):
             print(fault, rules)
             scene.write(rules)
             scene.check()
-            # The connections that were closed with those of a denied caller are gone after this time.
-            time.sleep(DRAIN if scene.held and proxy != "built-in" and scene.holds_all() else 0)
+        stays(scene.holds_all, seconds=GRACE)
 
 
 def test_thousands_of_denies_below_a_wildcard_hold_in_the_handshake(mesh):
@@ -199,8 +59,42 @@ def test_thousands_of_denies_below_a_wildcard_hold_in_the_handshake(mesh):
     others = {"".join(dice.choices("abcdefghijklmnopqrstuvwxyz", k=20)): "deny" for _ in range(4400)}
     with feed("tcp") as port:
         scene = Scene(mesh, "tcp", "envoy", port)
+        scene.hold()
         scene.write({"*": "allow", "shop": "deny", **others})
         scene.check()
+
+
+def test_neither_slow_reading_nor_a_late_handshake_keeps_a_denied_connection(mesh):
+    def drains(link):
+        """Reads more slowly than the service writes, so Envoy's buffer is never empty."""
+        end = time.monotonic() + 30
+        with contextlib.suppress(OSError):
+            while link.recv(16384):
+                time.sleep(0.002)
+                if time.monotonic() > end:
+                    return False
+        return True
+
+    with feed("tcp", b"record\n" * 100_000) as port:
+        scene = Scene(mesh, "tcp", "envoy", port)
+        slow, late = (socket.create_connection(scene.address, 30) for _ in range(2))
+        with scene.clients["shop"].wrap_socket(slow) as link, late:
+            assert link.recv(1)
+            scene.write({})
+            assert drains(link)
+            with contextlib.suppress(OSError), scene.clients["shop"].wrap_socket(late) as second:
+                assert drains(second)
+
+
+@pytest.mark.parametrize("protocol", ["tcp", "http"])
+def test_streams_end_when_a_gateway_gives_up_their_service(mesh, protocol):
+    with feed(protocol) as port:
+        scene = Scene(mesh, protocol, "terminating", port)
+        scene.check()
+        scene.hold()
+        mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": []})
+        for one in itertools.chain(*scene.held.values()):
+            eventually(one.ended.is_set)
 
 
 def test_only_a_revocation_ends_streams_and_no_short_request_fails(cluster, mesh):
@@ -215,14 +109,16 @@ def test_only_a_revocation_ends_streams_and_no_short_request_fails(cluster, mesh
         scene.write({"*": "allow"})
         scene.check()
         scene.strike("end token")
-        stays(scene.holds_all, seconds=DRAIN)
+        stays(scene.holds_all, seconds=GRACE)
         with contextlib.ExitStack() as loads:
             for _ in range(8):
                 loads.enter_context(Load(lambda: web.call("feed", "/order", "POST")))
-            for rules in ({"*": "allow", "shop": "deny"}, {"sh": "paths"}):
+            # The caller of the load loses a path that it does not use.
+            for rules in ({"*": "allow", "shop": "deny"}, {"sh": "paths", "web": "paths"}):
                 scene.write(rules)
                 scene.check()
                 scene.hold()
+            stays(scene.holds_all, seconds=GRACE)
         assert "It gets new intentions" in scene.node.serai("connect", "status").stdout
 
 

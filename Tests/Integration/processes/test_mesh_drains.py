@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import pytest
-from harness import PRODUCTION, SERAI, Connection, Envoy, eventually, find_envoy, free_port, request, run
+from harness import PRODUCTION, SERAI, Connection, eventually, find_envoy, free_port, request, run
 from harness.workloads import Handler
 
 SETTING = PRODUCTION.sized(servers=1, agents=1)
@@ -18,12 +18,8 @@ DEFAULTS = {"Kind": "service-defaults", "Name": "api", "Protocol": "http"}
 
 
 def with_long_drain(mesh, instance, version):
-    node, admin = instance.node, free_port()
-    words = [SERAI, "connect", "envoy", f"-sidecar-for={instance.id}", f"-envoy-binary={find_envoy(version)}"]
-    words += [f"-admin-bind=127.0.0.1:{admin}", "--", "--concurrency", 1]
-    words += ["--drain-time-s", 600, "--drain-strategy", "gradual"]
-    process = mesh.spawn("envoy", words, node.environment(instance.token))
-    return Envoy(node, f"{instance.id}-sidecar-proxy", process, admin)
+    mesh.drain_seconds = 600
+    return mesh.sidecar(instance, envoy=find_envoy(version))
 
 
 def spiffe_id(instance):
@@ -163,19 +159,6 @@ def test_the_refusal_of_a_service_is_not_retried(cluster, mesh, callee):
             service.requests.clear()
             answer = request(url, "POST", "order", headers={"Refused": spiffe_id(web).removesuffix("web") + name})
             assert (answer.status, len(service.requests), answer.headers[HEADER]) == (421, 1, None), (caller, name)
-
-
-def test_a_revocation_warns_of_closed_connections(cluster, mesh):
-    def warns(command):
-        return "closes the open connections" in cluster.any_server().serai(*command.split()).stderr
-
-    assert not warns("intention create web api")
-    replace = "intention create -deny -replace web api"
-    deletions = ["intention delete web api", "config delete -kind service-intentions -name api"]
-    for command in ["intention create -deny cron api", *deletions, replace]:
-        mesh.allow("web", "api")
-        assert warns(command), command
-    assert not warns(replace)
 
 
 def test_an_unreadable_intention_is_deleted(mesh):

@@ -48,6 +48,7 @@ def test_only_a_change_that_forbids_a_caller_closes_connections(mesh):
         # These are the first rules again.
         mesh.delete("service-intentions", "*")
         eventually(lambda: not is_open(second))
+        stays(lambda: is_open(first), seconds=DRAIN)
         assert not monitor.call("db").ok and till.reaches("db")
 
 

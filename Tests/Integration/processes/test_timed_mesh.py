@@ -19,7 +19,7 @@ from harness import Connection, eventually, free_port, request
 # Envoy shows a listener for 3 s after it was told to close it.
 # A proxy that is not woken looks again after a minute.
 PROMISED, LONGEST = 1, 20
-#: The connections of a denied caller end within so many seconds. Envoy drains them for 3 s.
+#: The connections of a denied caller end within so many seconds. They get 3 s to finish.
 DENIAL = 5
 GATE_PORTS = free_port(), free_port()
 

@@ -19,7 +19,7 @@ struct AccessRuleTests {
 
     private func connectionRules(_ rules: DestinationRules) throws -> EnvoyRBAC {
         let set = try sidecar(.tcp, rules).resources()
-        let content = try set.connectionRules(try #require(try set.filters("public_listener:0.0.0.0:21000").first))
+        let content = try set.connectionRules(try set.filters("public_listener:0.0.0.0:21000")[1])
         #expect(content.hasRules && content.statPrefix == "connect_authz")
         return content.rules
     }
@@ -30,7 +30,7 @@ struct AccessRuleTests {
         let route = try set.read(.route, "public_listener", as: EnvoyRouteConfiguration.self)
         let override = try #require(route.typedPerFilterConfig["envoy.filters.http.rbac"])
         #expect([UInt8](override.value) == [0x12, 0x02, 0x0A, 0x00])
-        let filter = try #require(try set.requests("public_listener:0.0.0.0:21000").httpFilters.dropFirst().first)
+        let filter = try #require(try set.requests("public_listener:0.0.0.0:21000").httpFilters.dropFirst(2).first)
         #expect(filter.name == "envoy.filters.http.rbac" && [UInt8](filter.typedConfig.value) == [0x0A, 0x00])
         #expect(try !self.requestRules(rules()).allows(identity("web").uri, RequestFacts(method: "GET", path: "/")))
         #expect(try !self.connectionRules(rules()).allows(identity("web").uri, nil))

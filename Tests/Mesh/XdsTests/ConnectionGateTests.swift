@@ -1,5 +1,6 @@
 import EnvoyProtocol
 import MeshPolicy
+import Revocation
 import SwiftProtobuf
 import TestSupport
 import Testing
@@ -7,27 +8,85 @@ import Units
 import Xds
 
 struct ConnectionGateTests {
-    @Test func theListenerChangesExactlyWhenSomebodyLosesTheRightToConnect() throws {
+    @Test(arguments: [ServiceProtocol.tcp, .http])
+    func aCallerGetsANewMarkExactlyWhenItLosesAccessAndNoChainCloses(spoken: ServiceProtocol) throws {
         var random = SplitMix64(seed: 7)
         let names = ["a", "b", "c"]
-        var (gates, allowed, versions) = ([String: ConnectionGate](), Set<String>(), [String]())
+        var (gates, allowed, marks) = ([String: ConnectionGate](), Set<String>(), [String: [String]]())
+        var (client, listeners) = (ListenerClient(), Set<String>())
         for _ in 0..<scaled(300) {
-            let intentions = (names + ["*"]).compactMap { [allow($0), deny($0), nil].randomElement(using: &random)! }
-            let rules = DestinationRules(intentions: intentions, fallback: .random(using: &random) ? .allow : .deny)
-            var snapshot = sidecar(.tcp, rules)
+            let intentions = (names + ["*"]).compactMap { random.pick([allow($0), deny($0), nil]) }
+            let rules = DestinationRules(intentions: intentions, fallback: random.pick([.allow, .deny]))
+            var snapshot = sidecar(spoken, rules)
             gates = snapshot.gates(after: gates, origin: "1")
-            snapshot.gateMarks = gates.mapValues(\.mark)
-            let set = try snapshot.resources()
-            let access = try set.connectionRules(try set.filters("public_listener:0.0.0.0:21000")[0]).rules
-            let now = Set((names + ["other"]).filter { access.allows(identity($0).uri, nil) })
-            let version = try #require(set[.listener]["public_listener:0.0.0.0:21000"]).version
-            // A listener of the past must not return either: Envoy may still have it.
-            if !versions.isEmpty {
-                #expect(allowed.isSubset(of: now) ? version == versions.last : !versions.contains(version))
+            snapshot.gateMarks = gates.mapValues(\.marks)
+            let now = Set((names + ["other"]).filter { rules.decide(from: $0, request: nil) == .allow })
+            for name in names + ["other"] {
+                let mark = try #require(gates.values.first).marks[name]
+                // A mark of the past must not return either: a stream may still have it.
+                if let earlier = marks[name] {
+                    let loses = allowed.contains(name) && !now.contains(name)
+                    #expect(loses ? !earlier.contains(mark) : mark == earlier.last)
+                }
+                marks[name, default: []].append(mark)
             }
-            versions.append(version)
+            let set = try snapshot.resources().withGenerations()
+            #expect(try client.take(set).all.isEmpty)
+            listeners.insert(try #require(set[.listener]["public_listener:0.0.0.0:21000"]).version)
             allowed = now
         }
+        // The first revocation changes the listener, and no later one.
+        #expect(listeners.count == 2)
+    }
+
+    @Test func marksOfFormerCallersAreBoundedAndANamedCallerKeepsItsOwn() throws {
+        var gate = ConnectionGate(rules(allow("steady")), after: nil)
+        let first = gate.marks["steady"]
+        for round in 0..<30 {
+            let jobs = (0..<100).map { allow("job-\(round)-\($0)") }
+            gate = ConnectionGate(DestinationRules(intentions: jobs + [allow("steady")], fallback: .deny), after: gate)
+        }
+        #expect(gate.marks["steady"] == first && gate.marks["job-0-0"] != first)
+        #expect(gate.marks["job-0-0"] == gate.marks["job-5-0"] && gate.marks["job-27-0"] != gate.marks["job-28-0"])
+    }
+
+    /// A stream that began between the two would have the new mark, and stay.
+    @Test(arguments: [ServiceProtocol.tcp, .http], [false, true])
+    func newMarksFollowTheAcceptanceOfTheNewRules(spoken: ServiceProtocol, reconnects: Bool) throws {
+        var gates: [String: ConnectionGate] = [:]
+        let sets = try [rules(allow("a")), rules()].map { rules -> ResourceSet in
+            var snapshot = sidecar(spoken, rules)
+            gates = snapshot.gates(after: gates, origin: "1")
+            snapshot.gateMarks = gates.mapValues(\.marks)
+            var set = try snapshot.resources().withGenerations()
+            for secret in try snapshot.callerSecrets(roots: { _ in try? EncodedResource("roots", EnvoySecret()) }) {
+                set.insert(.secret, secret)
+            }
+            return set
+        }
+        let kind: ResourceType = spoken == .http ? .route : .secret
+        var inputs = [.filter, .cluster, kind].map { (type: ResourceType) -> AdsSession.Input in
+            var request = AdsRequest(type: type)
+            if type != .cluster { request.subscribe = Array(sets[0][type].keys) }
+            request.versions = sets[0][type].mapValues(\.version)
+            return .request(request)
+        }
+        inputs = reconnects ? [.resources(sets[1])] + inputs : [.resources(sets[0])] + inputs + [.resources(sets[1])]
+        var (session, hasRules, hasMarks) = (AdsSession(.incremental), false, false)
+        while !inputs.isEmpty {
+            let input = inputs.removeFirst()
+            if case .request(let request) = input, request.type == kind, !request.nonce.isEmpty { hasRules = true }
+            for case .send(let response) in try session.step(input) {
+                if response.messages.contains(where: { $0.name.hasPrefix(RevocationFilter.prefix) }) {
+                    #expect(hasRules)
+                    hasMarks = true
+                }
+                var accepted = AdsRequest(type: response.type)
+                accepted.nonce = response.nonce
+                inputs.append(.request(accepted))
+            }
+        }
+        #expect(hasMarks)
     }
 
     @Test func theHandshakeAdmitsExactlyTheAllowedCallers() throws {
@@ -81,13 +140,13 @@ struct ConnectionGateTests {
                 }
             }
             let next = ConnectionGate(rules, readsRequests: true, after: gate, origin: "1")
-            if next.mark == gate?.mark {
+            for source in ["a", "b", "c"] where next.marks[source] == gate?.marks[source] {
                 kept += 1
-                #expect(allowed.isSubset(of: now), "\(intentions)")
+                #expect(allowed.filter { $0.hasPrefix(source) }.isSubset(of: now), "\(intentions)")
             }
             (gate, allowed) = (next, now)
         }
-        #expect(kept > scaled(200))
+        #expect(kept > scaled(1200))
     }
 
     @Test func aWiderPermissionEndsNoStream() {
@@ -104,7 +163,7 @@ struct ConnectionGateTests {
                 let intention = Intention(source: "a", destination: "web", rule: rule)
                 let rules = DestinationRules(intentions: [intention], fallback: .deny)
                 gate = ConnectionGate(rules, readsRequests: true, after: gate)
-                return gate?.mark
+                return gate?.marks["a"]
             }
             return Set(marks).count
         }

@@ -69,7 +69,7 @@ struct ExtensionTests {
     @Test func aRequiredScriptClosesAServiceWithoutRequests() throws {
         let snapshot: ProxySnapshot = try self.snapshot(Self.lua(), of: "cron", speaking: "tcp")
         let set: ResourceSet = try snapshot.resources()
-        let access: EnvoyNetworkRBAC = try set.connectionRules(try set.filters(Self.inbound)[1])
+        let access: EnvoyNetworkRBAC = try set.connectionRules(try set.filters(Self.inbound)[2])
         #expect(access.hasRules && access.rules.policies.isEmpty)
         #expect(snapshot.problems.contains { $0.reason.contains("needs HTTP, so it denies") })
     }

@@ -66,7 +66,7 @@ struct GenerationTests {
             kept += chains.count - 1
             for chain in chains {
                 let isHTTP = chain.filters.last?.name.hasSuffix("http_connection_manager") == true
-                #expect(isHTTP ? set[.route]["public_listener"] != nil : set[.filter][chain.filters[0].name] != nil)
+                #expect(isHTTP ? set[.route]["public_listener"] != nil : set[.filter][chain.filters[1].name] != nil)
             }
         }
         #expect(kept > 20)

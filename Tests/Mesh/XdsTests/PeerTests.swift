@@ -225,7 +225,7 @@ import Xds
             }
             guard trusted == own?.validationContext.trustedCa else { continue }
             if chain.filters.count > 1 {
-                found.append(try self.resources().connectionRules(chain.filters[0]).rules)
+                found.append(try self.resources().connectionRules(chain.filters[1]).rules)
                 continue
             }
             let manager = try EnvoyHttpConnectionManager(serializedBytes: chain.filters[0].typedConfig.value)

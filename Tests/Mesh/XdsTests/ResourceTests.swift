@@ -60,20 +60,9 @@ struct ResourceTests {
         #expect(manager.normalizePath.value && !manager.mergeSlashes)
         #expect(manager.pathWithEscapedSlashesAction == .keepUnchanged)
         #expect(
-            manager.httpFilters.map(\.name) == ["tokens:public_listener"]
+            manager.httpFilters.map(\.name) == ["revocation:requests:public_listener", "tokens:public_listener"]
                 + ["rbac", "local_ratelimit", "router"].map { "envoy.filters.http.\($0)" })
         #expect(manager.rds.routeConfigName == "public_listener")
-    }
-
-    /// A rule in the listener would apply only to new connections. Existing ones may stay in a pool for minutes.
-    @Test func aRuleAboutRequestsChangesNothingButTheRouteAndTheMark() throws {
-        let before = try sidecar(.http, rules(allow("shop"))).resources()
-        let after = try sidecar(.http, rules(deny("shop"))).resources()
-        #expect(before.differences(after) == ["public_listener", self.publicListener])
-        #expect(try before.filters(self.publicListener) == after.filters(self.publicListener))
-        let tcp = try sidecar(.tcp, rules(allow("shop"))).resources()
-        let changed = try sidecar(.tcp, rules(deny("shop"))).resources().differences(tcp)
-        #expect(changed.filter { !$0.hasPrefix("intentions:") } == [self.publicListener])
     }
 
     @Test func equalSnapshotsAreEqualBytes() throws {

@@ -42,7 +42,7 @@ struct TerminatingGatewayTests {
             leaves.map { $0.commonTlsContext.tlsCertificateSdsSecretConfigs.map(\.name) }
                 == [["db-connect-leaf"], ["api-connect-leaf"]])
         #expect(leaves.allSatisfy { $0.requireClientCertificate.value })
-        let access = try set.connectionRules(chains[0].filters[0])
+        let access = try set.connectionRules(chains[0].filters[1])
         #expect(access.rules.policies.count == 1)
         // Nobody may call the API, and a connection without a known server name leads nowhere.
         let route = try set.read(.route, self.name("api"), as: EnvoyRouteConfiguration.self)

@@ -70,6 +70,8 @@ class Mesh:
 
     def __init__(self, cluster: Cluster, envoy: str | None = None) -> None:
         self.cluster, self.envoy = cluster, envoy
+        #: For the Envoys that start from now on. None leaves the 3 s of `connect envoy`; Nomad's sidecars have 600.
+        self.drain_seconds: int | None = None
         self.workloads: list[Workload] = []
         self.processes: list[Process] = []
 
@@ -213,6 +215,8 @@ class Mesh:
         admin = free_port()
         words = [SERAI, "connect", "envoy", *flags, f"-envoy-binary={program}", f"-admin-bind=127.0.0.1:{admin}"]
         words += ["--", "--concurrency", 1]
+        if self.drain_seconds is not None:
+            words += ["--drain-time-s", self.drain_seconds, "--drain-strategy", "gradual"]
         return Envoy(node, id, self.spawn(f"{node}-{id}", words, node.environment(token)), admin)
 
     def spawn(self, name: str, words: Sequence[object], env: Mapping[str, str] | None = None) -> Process:

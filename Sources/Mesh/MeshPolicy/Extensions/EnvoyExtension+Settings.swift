@@ -13,7 +13,7 @@ extension EnvoyExtension {
             EnvoyEncoding.bytes(1, Array(self.typeURL.utf8)) + EnvoyEncoding.bytes(2, EnvoyEncoding.object(self.json))
         }
 
-        fileprivate init(_ type: String, _ fields: [String: JSONValue]) {
+        public init(_ type: String, _ fields: [String: JSONValue]) {
             (self.typeURL, self.json) = ("type.googleapis.com/envoy.extensions." + type, JSONValue(fields))
         }
     }

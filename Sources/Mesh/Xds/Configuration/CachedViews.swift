@@ -2,6 +2,7 @@ import ClusterAPI
 import FoundationEssentials
 import MeshPolicy
 import Registry
+import Revocation
 
 /// Stores the state from which an agent builds its proxies' configurations. So the agent can configure them after a restart
 /// even if there is no server. The state says which services may talk to each other, so the implementation must encrypt it.

@@ -1,8 +1,8 @@
 import EnvoyMessages
 import EnvoyProtocol
-import FoundationEssentials
 import LocalAgent
 import MeshPolicy
+import Revocation
 import SwiftProtobuf
 import Units
 
@@ -105,7 +105,8 @@ struct AppliedExtension {
     /// Nil for the last place.
     private func place(among filters: [some ChainLink]) -> Int? {
         let matches: [Int] = filters.indices.filter {
-            filters[$0].name != CallerMetadata.filterName && filters[$0].isKind(self.source.neighbor)
+            filters[$0].name != CallerMetadata.filterName && RevocationFilter(name: filters[$0].name) == nil
+                && filters[$0].isKind(self.source.neighbor)
         }
         return switch self.source.location {
         case .first: 0
@@ -183,13 +184,5 @@ extension ChainLink {
     fileprivate func isKind(_ name: String) -> Bool {
         (self.configDiscovery.typeUrls.first ?? self.typedConfig.typeURL)
             .hasPrefix("type.googleapis.com/envoy.extensions.\(name.dropFirst("envoy.".count)).")
-    }
-}
-
-extension Google_Protobuf_Any {
-    fileprivate init(_ settings: EnvoyExtension.Settings) {
-        self.init()
-        self.typeURL = "type.googleapis.com/xds.type.v3.TypedStruct"
-        self.value = Data(settings.typedStruct)
     }
 }

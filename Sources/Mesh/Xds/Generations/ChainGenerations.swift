@@ -1,13 +1,14 @@
 import EnvoyMessages
 import EnvoyProtocol
 import FoundationEssentials
+import Revocation
 import SwiftProtobuf
 
 /// The filter chains of one listener, with the earlier ones that an Envoy keeps for their open connections.
 ///
-/// Envoy closes the connections of a chain that changes or goes, after its drain time. That time is short, because a deny must end
-/// connections. So a chain never changes: it is named after its content, and a matcher leads new connections to the newest one. An
-/// earlier one stays in the listener, unless its successor demands something that it can't do.
+/// Envoy closes the connections of a chain that changes or goes, after its drain time. So a chain never changes: it is named after its
+/// content, and a matcher leads new connections to the newest one. An earlier one stays in the listener, unless its successor demands
+/// something that it can't do.
 public struct ChainGenerations: Sendable, Equatable, Codable {
     struct Chain: Sendable, Equatable, Codable {
         var name: String
@@ -22,8 +23,8 @@ public struct ChainGenerations: Sendable, Equatable, Codable {
         /// A listener with only this chain. Protobuf adds it to the chains of the listener before these bytes. Empty once the chain
         /// has left the listener because of a deny.
         var bytes: Data
-        /// The mark of its `ConnectionGate`. Nil unless it checks the requests of the mesh.
-        var mark: String?
+        /// Whether a caller had lost access when it was made. Nil if it has no `RevocationFilter`.
+        var hasRevoked: Bool?
         /// Nil unless it is only for trusted proxies.
         var trust: Trust?
     }
@@ -53,9 +54,8 @@ public struct ChainGenerations: Sendable, Equatable, Codable {
         for (var chain, successor) in self.successors(of: replaced) where chain.spares(following: successor) != nil {
             let lacking: Set<String> = successor.demands.subtracting(chain.demands).subtracting(successor.extensions)
             guard lacking.allSatisfy({ DrainFilter.statements(meeting: $0) != nil }) else { continue }
-            // After a deny, the chain's streams must end. It still checks each new request, so it need not refuse any meanwhile.
-            if let mark = chain.mark, mark != successor.mark { chain.bytes = Data() }
-            chain.mark = successor.mark
+            // A chain from before an upgrade can't end single streams. It still checks each new request, so it need not refuse any.
+            if successor.hasRevoked == true, chain.hasRevoked == nil { chain.bytes = Data() }
             kept.append(chain)
         }
         self.earlier = Array((kept.filter { !$0.bytes.isEmpty } + kept.filter(\.bytes.isEmpty)).prefix(self.maxEarlier))
@@ -140,8 +140,9 @@ extension ChainGenerations {
     fileprivate mutating func add(_ written: EnvoyFilterChain, sources: String) throws -> EnvoyFilterChain {
         var chain: EnvoyFilterChain = written
         chain.clearFilterChainMatch()
-        let marked: Range<String.Index>? = written.name.ranges(of: MeshName.markSeparator).last
-        let name: String = marked.map { String(written.name[..<$0.lowerBound]) } ?? written.name
+        let hasRevoked: Bool = written.name.hasSuffix(MeshName.revokedSuffix)
+        let name = String(written.name.dropLast(hasRevoked ? MeshName.revokedSuffix.count : 0))
+        var firstFilter: String = written.filters.first?.name ?? ""
         var purpose: [String] = [
             name, written.hasFilterChainMatch ? try written.filterChainMatch.shortHash : "",
         ]
@@ -156,6 +157,7 @@ extension ChainGenerations {
             } else if filter.typedConfig.isA(EnvoyHttpConnectionManager.self) {
                 var manager = try EnvoyHttpConnectionManager(serializedBytes: filter.typedConfig.value)
                 purpose.append(manager.statPrefix)
+                firstFilter = manager.httpFilters.first?.name ?? ""
                 // A sidecar may have a thousand upstreams. Their chains get new demands together, so they share a filter.
                 let isShared: Bool = !written.hasTransportSocket && manager.statPrefix.hasPrefix("upstream.")
                 let scope: [String] = [sources] + demands + (isShared ? [] : purpose + [manager.rds.routeConfigName])
@@ -182,7 +184,8 @@ extension ChainGenerations {
             Chain(
                 name: chain.name, purpose: label, demands: Set(demands), extensions: extensions,
                 drainFilter: drainFilter,
-                bytes: try alone.serializedBytes(), mark: marked.map { String(written.name[$0.upperBound...]) },
+                bytes: try alone.serializedBytes(),
+                hasRevoked: RevocationFilter(name: firstFilter).map { _ in hasRevoked },
                 trust: trust.ranges.isEmpty ? nil : trust))
         return chain
     }

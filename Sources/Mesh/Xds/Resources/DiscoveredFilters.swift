@@ -7,9 +7,12 @@ import SwiftProtobuf
 
 extension EncodedResource {
     static func filter(_ name: String, _ content: some Message) throws -> EncodedResource {
+        try self.filter(name, any: Google_Protobuf_Any(encoding: content))
+    }
+
+    static func filter(_ name: String, any: Google_Protobuf_Any) throws -> EncodedResource {
         var settings = EnvoyTypedExtensionConfig()
-        settings.name = name
-        settings.typedConfig = try Google_Protobuf_Any(encoding: content)
+        (settings.name, settings.typedConfig) = (name, any)
         return try EncodedResource(name, settings)
     }
 }

@@ -10,7 +10,7 @@ extension ProxySnapshot {
     // MARK: - From the mesh to the service
 
     /// The listener for other proxies of the mesh. Rules for requests are in its route configuration. Envoy reads that
-    /// for each request, even on open connections. A `ConnectionGate` ends what has begun under other rules.
+    /// for each request, even on open connections. A `RevocationFilter` ends what has begun under other rules.
     func addInbound(_ rules: DestinationRules, to set: inout ResourceSet) throws {
         let spoken = self.spokenProtocol
         set.insert(
@@ -56,9 +56,11 @@ extension ProxySnapshot {
         }
         let rules: DestinationRules = export?.rules ?? rules
         let route: String = export.map { MeshName.peerRoutePrefix + $0.peer.name } ?? MeshName.publicListener
-        let filters: [EnvoyHttpFilter] = try [self.tokenFilter(rules, route: route, &set), .closed(), .rateLimits()]
+        let filters: [EnvoyHttpFilter] =
+            try [self.revocationFilter(of: self.identity.service, rules, for: export, route: route, &set)]
+            + self.callerFilters + [self.tokenFilter(rules, route: route, &set), .closed(), .rateLimits()]
         chain.filters.append(
-            try self.requests(MeshName.publicListener, route: route, self.callerFilters + filters) {
+            try self.requests(MeshName.publicListener, route: route, filters) {
                 $0.inbound(self, isFromPeer: export != nil)
             })
         set.insert(.route, try self.inboundRoute(route, self.access(by: rules, export, readsRequests: true)))

@@ -1,14 +1,15 @@
 import EnvoyMessages
 import EnvoyProtocol
 import MeshPolicy
+import Revocation
 import SwiftProtobuf
 
 // Envoy checks the rules for a connection at the caller's first bytes, so a silent caller could read all that a service sends. So the
 // TLS handshake checks them, too. The allowed callers are a part of the secret with the roots, which changes without the chain.
 
 extension ProxySnapshot {
-    /// Begins a filter chain for callers with a certificate. That of a TCP service has its gate as the first filter. Envoy opens no
-    /// chain without the gate's resource, and closes new connections if that is removed.
+    /// Begins a filter chain for callers with a certificate. That of a TCP service gets its `RevocationFilter` and its gate. Envoy
+    /// opens no chain without the gate's resource, and closes new connections if that is removed.
     /// - Parameter leaf: the name of the secret with the certificate that callers see.
     func meshChain(
         named name: String, to service: String, _ rules: DestinationRules, for export: Export?,
@@ -16,20 +17,33 @@ extension ProxySnapshot {
         leaf: String = MeshName.leaf, _ set: inout ResourceSet
     ) throws -> EnvoyFilterChain {
         let entrance = Entrance(to: service, rules, for: export, readsRequests: spoken.isHTTP)
+        let marks: CallerMarks = self.marks(of: entrance)
         let roots: String = spoken.isHTTP ? MeshName.roots(of: export?.peer) : entrance.secret
         var chain = EnvoyFilterChain()
-        chain.name = name
+        chain.name = name + (marks.hasRevoked ? MeshName.revokedSuffix : "")
         chain.transportSocket = try EnvoyTransportSocket(
             EnvoyDownstreamTlsContext(
                 fromMesh: self.settings.mesh.incomingTLS, protocol: spoken, leaf: leaf, roots: roots))
-        if spoken.isHTTP {
-            chain.name += MeshName.markSeparator + self.mark(of: entrance)
-        } else {
-            let gate: String = "\(MeshName.gatePrefix)\(entrance.name):\(self.mark(of: entrance))"
-            let content = EnvoyNetworkRBAC(self.access(by: entrance.rules, export, readsRequests: false))
-            chain.filters = [try EnvoyFilter(gate, content, discoveredIn: &set)]
-        }
+        if spoken.isHTTP { return chain }
+        var revocation = EnvoyFilter()
+        (revocation.name, revocation.configDiscovery) =
+            try set.add(RevocationFilter(following: entrance.secret, readsRequests: false), marks)
+        let gate: String = "\(MeshName.gatePrefix)\(entrance.name):\(marks.first)"
+        let content = EnvoyNetworkRBAC(self.access(by: entrance.rules, export, readsRequests: false))
+        chain.filters = [revocation, try EnvoyFilter(gate, content, discoveredIn: &set)]
         return chain
+    }
+
+    /// The first filter for the requests of such a chain.
+    /// - Parameter route: the route configuration with the rules.
+    func revocationFilter(
+        of service: String, _ rules: DestinationRules, for export: Export?, route: String, _ set: inout ResourceSet
+    ) throws -> EnvoyHttpFilter {
+        let marks: CallerMarks = self.marks(of: Entrance(to: service, rules, for: export, readsRequests: true))
+        var filter = EnvoyHttpFilter()
+        (filter.name, filter.configDiscovery) =
+            try set.add(RevocationFilter(following: route, readsRequests: true), marks)
+        return filter
     }
 
     /// The secrets that the chains of TCP services name in place of the roots.
@@ -47,6 +61,17 @@ extension ProxySnapshot {
                 }
             return try EncodedResource(secret.name, secret)
         }
+    }
+}
+
+extension ResourceSet {
+    /// Adds the filter's settings. Returns how a chain refers to them.
+    @discardableResult
+    mutating func add(_ filter: RevocationFilter, _ marks: CallerMarks) throws -> (String, EnvoyExtensionConfigSource) {
+        var resource: EncodedResource = try .filter(filter.name, any: filter.settings(marks))
+        resource.addPlainer(try .filter(filter.name, any: filter.idle))
+        self.insert(.filter, resource)
+        return (filter.name, try filter.source)
     }
 }
 

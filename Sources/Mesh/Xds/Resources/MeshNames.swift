@@ -89,14 +89,14 @@ enum MeshName {
     /// The filter chain for callers without a certificate.
     static let permissive: String = MetricsMessage.plainChain
 
-    /// Begins the name of the filter behind a `ConnectionGate`.
+    /// Begins the name of the filter that checks the intentions for a TCP connection.
     static let gatePrefix: String = "intentions:"
 
     /// Begins the name of the secret that lists who may complete a TLS handshake with a TCP service.
     static let callersPrefix: String = "callers:"
 
-    /// In the name of a filter chain for requests, this stands before the mark of its `ConnectionGate`.
-    static let markSeparator: String = " mark="
+    /// Ends the name of a filter chain once one of its callers has lost access.
+    static let revokedSuffix: String = " (revoked callers)"
 
     /// The filter that checks the tokens for a route configuration.
     static func tokens(route: String) -> String { "tokens:\(route)" }

@@ -63,9 +63,12 @@ extension ProxySnapshot {
             chain.filters.append(try self.connections(statistics, to: cluster))
             return chain
         }
-        let tokens: EnvoyHttpFilter = try self.tokenFilter(rules, route: name, &set)
+        let filters: [EnvoyHttpFilter] = try [
+            self.revocationFilter(of: service.identity.service, rules, for: export, route: name, &set),
+            self.tokenFilter(rules, route: name, &set), .closed(),
+        ]
         chain.filters = [
-            try self.requests(statistics, route: name, [tokens, .closed()]) { manager in
+            try self.requests(statistics, route: name, filters) { manager in
                 manager.normalize(self.settings.mesh.normalization)
                 manager.limitEdge()
                 // The caller is a proxy of the mesh, not the client whose address the service wants to know.

@@ -1,7 +1,5 @@
-import EnvoyProtocol
-import FoundationEssentials
 import LocalAgent
-import SwiftProtobuf
+import Revocation
 
 extension AdsSession {
     /// Nil if the client has accepted all those of the resources that contain intentions.
@@ -13,7 +11,9 @@ extension AdsSession {
                     && !self[kind].holdsPlainerForm(of: resource)
             }
         }
-        var isBehind: Bool = lacks(.route, prefix) || lacks(.filter, MeshName.tokens(route: prefix))
+        var isBehind: Bool =
+            lacks(.route, prefix) || lacks(.filter, MeshName.tokens(route: prefix))
+            || lacks(.filter, RevocationFilter.prefix)
         if !isBehind, resources[.filter].keys.contains(where: { $0.hasPrefix(MeshName.gatePrefix) }) {
             // A gate comes with its listener. Envoy uses an accepted listener only once it has all its filters.
             isBehind =
@@ -25,24 +25,23 @@ extension AdsSession {
         return isRejected ? .rejected : .unconfirmed
     }
 
-    /// A deny renames its `ConnectionGate`, so it needs a new listener. While a listener is refused or waits for a cluster, the
-    /// old gate gets the new rules, too. Then at least new connections are denied.
-    func addGatesOfBlockedListeners(to target: inout ResourceSet) {
-        let old: Set<String> = self[.filter].names.filter {
-            $0.hasPrefix(MeshName.gatePrefix) && target[.filter][$0] == nil
+    /// A stream that begins under the old rules must have the old marks, or it would stay. So new marks wait for the new rules.
+    func awaitsRules(filter name: String) -> Bool {
+        guard let filter = RevocationFilter(name: name), self[.filter].held[name] != nil else { return false }
+        let kind: ResourceType = filter.readsRequests ? .route : .secret
+        // After a reconnect, the client may report its filters before its rules.
+        guard let held = self[kind].held[filter.rules], let wanted = self.target?[kind][filter.rules] else {
+            return !self[kind].isOpen
         }
-        guard !old.isEmpty, self[.cluster].isOpen,
-            !self[.listener].refusals.isEmpty
-                || target[.listener].values.contains(where: { !self.isReady(.listener, $0) })
-        else { return }
-        func stem(_ name: String) -> Substring { name[..<(name.lastIndex(of: ":") ?? name.endIndex)] }
-        let current: [Substring: EncodedResource] = Dictionary(target[.filter].map { (stem($0.key), $0.value) }) { $1 }
-        for name in old {
-            guard let gate = current[stem(name)],
-                var settings = try? EnvoyTypedExtensionConfig(serializedBytes: gate.message.resource.value)
-            else { continue }
-            settings.name = name
-            target[.filter][name] = try? EncodedResource(name, settings)
+        return held.version != wanted.version && !self[kind].holdsPlainerForm(of: wanted)
+    }
+
+    /// Envoy serves a chain that has left its listener until the drain time ends. If the chain has no successor, as after the end of
+    /// an export, none of its callers has access any more.
+    func revokeCallersOfRemovedChains(in target: inout ResourceSet) {
+        for name in self[.filter].names where target[.filter][name] == nil {
+            // Only messages with required fields fail to encode.
+            if let filter = RevocationFilter(name: name) { _ = try? target.add(filter, .unused) }
         }
     }
 }

@@ -103,6 +103,7 @@ extension AdsSession {
         if kind == .cluster || kind == .endpoint { return !self.awaitsRoutes(toEmpty: resource.name, kind) }
         guard kind == .filter || Self.usingClusters.contains(kind) else { return true }
         if kind == .route, self.routesAwaitingFilters.contains(resource.name) { return false }
+        if kind == .filter, self.awaitsRules(filter: resource.name) { return false }
         let clusters = self[.cluster].held
         let leaving: Set<String> = self[.cluster].underway?.removed ?? []
         return resource.clusters.allSatisfy { clusters[$0] != nil && !leaving.contains($0) }

@@ -92,7 +92,7 @@ public struct AdsSession: Sendable {
         guard var target = self.target else { return directives }
         if self.isPartial { target[.listener] = target[.listener].filter { self[.listener].held[$0.key] != nil } }
         self.addReadinessFilter(to: &target)
-        self.addGatesOfBlockedListeners(to: &target)
+        self.revokeCallersOfRemovedChains(in: &target)
         for kind in ResourceType.allCases {
             if kind == .filter {
                 self.addFiltersOfEarlierChains(to: &target)

@@ -1,6 +1,7 @@
 import HCL
 import JSON
 import MeshPolicy
+import Revocation
 import Testing
 import Units
 import Xds
@@ -121,7 +122,7 @@ struct SettingsTableTests {
                 for step in [old, new] {
                     var snapshot = try #require(snapshots[step][proxy])
                     gates = snapshot.gates(after: gates, origin: "1")
-                    snapshot.gateMarks = gates.mapValues(\.mark)
+                    snapshot.gateMarks = gates.mapValues(\.marks)
                     closed += try client.take(snapshot.resources().withGenerations()).replaced
                 }
             }
@@ -134,7 +135,7 @@ struct SettingsTableTests {
     /// The fields that the manual names.
     private static let closing = [
         "Protocol", "protocol", "Balance", "balance", "Mode", "OutboundListenerPort", "bind_address", "bind_port",
-        "Destination.", "trusted_", "TLS", "Normalization", "Sanitize", "EnvoyExtensions", "Sources", "JWT",
+        "Destination.", "trusted_", "TLS", "Normalization", "Sanitize", "EnvoyExtensions",
     ]
 
     /// Consul's decoder ignores the case of keys in `Config`.

@@ -1,0 +1,48 @@
+import MeshPolicy
+
+/// The mark of each caller of one service. A caller gets a new one when it loses some access.
+public struct CallerMarks: Sendable, Equatable, Codable {
+    /// The mark with which all began.
+    public let first: String
+    private var others: String
+    /// The callers that have another mark than `others`.
+    private var own: [String: String] = [:]
+
+    /// How many callers keep a mark of their own when no rule names them any more.
+    private static let maxUnnamed: Int = 1024
+
+    init(first: String) { (self.first, self.others) = (first, first) }
+
+    /// Marks that no stream has begun with.
+    public static let unused = CallerMarks(first: "--------")
+
+    public var hasRevoked: Bool { self != CallerMarks(first: self.first) }
+
+    public subscript(caller: String) -> String { self.own[caller] ?? self.others }
+
+    /// - Parameters:
+    ///   - named: the callers with rules of their own. `before` had some until now.
+    ///   - loses: is also asked about `*`, for all other callers.
+    func revoking(with mark: String, named: Set<String>, before: Set<String>, where loses: (String) -> Bool) -> Self {
+        // All unnamed callers then get one mark. That ends streams only if a wildcard or the default policy allows them.
+        let isFull: Bool = self.own.keys.count { !named.contains($0) } > Self.maxUnnamed
+        func next(_ caller: String) -> String {
+            loses(caller) || isFull && !named.contains(caller) ? mark : self[caller]
+        }
+        var marks = CallerMarks(first: self.first)
+        marks.others = next(Intention.anyone)
+        for caller in named.union(before).union(self.own.keys) {
+            let own: String = next(caller)
+            if own != marks.others { marks.own[caller] = own }
+        }
+        return marks
+    }
+
+    /// The form that Wasm/Filter.swift reads.
+    func table(for filter: String) -> String {
+        let lines: [String] = self.own.sorted { $0.key < $1.key }.flatMap { caller, mark in
+            ServiceIdentity.spellings(of: caller).map { "\(mark.prefix(8))/svc/\($0)" }
+        }
+        return ([digest(filter)] + lines + [String(self.others.prefix(8))]).joined(separator: "\n")
+    }
+}

@@ -1,0 +1,104 @@
+import Cryptography
+import MeshPolicy
+
+/// The history of the callers that may hold streams to one service: TCP connections, or requests such as WebSockets.
+///
+/// Envoy checks a stream only at its start. So each caller has a mark, which stays while the rules only allow it more. A
+/// `RevocationFilter` ends the streams that began under another mark.
+public struct ConnectionGate: Sendable, Equatable, Codable {
+    /// Changes whenever a caller loses access, and never returns to an earlier value.
+    private var mark: String = ""
+    /// Nil until a caller loses access. All have `mark` until then.
+    private var revoked: CallerMarks?
+    /// True if callers that no intention names may do anything.
+    public private(set) var allowsOthers: Bool = false
+    /// The callers for which the opposite holds.
+    public private(set) var exceptions: Set<String> = []
+    /// The steps that decide on a request, by source or `*`. Nil if requests are not read.
+    private var requests: [String: [String]]?
+    /// What each step that allows admits. Nil if requests are not read.
+    private var scopes: [String: PermissionScope]?
+
+    public var marks: CallerMarks { self.revoked ?? CallerMarks(first: self.mark) }
+
+    /// - Parameters:
+    ///   - last: nil if it is not known.
+    ///   - origin: stands in for a history that is not known. It must be new whenever one was forgotten, because an Envoy may still
+    ///     have streams that were allowed under an earlier mark.
+    public init(
+        _ rules: DestinationRules, readsRequests: Bool = false, after last: ConnectionGate?, origin: String = ""
+    ) {
+        // Intentions after the one for `*` have no effect.
+        let named: ArraySlice<Intention> = rules.intentions.prefix { $0.source != Intention.anyone }
+        let others: Intention.Rule = rules.intentions.dropFirst(named.count).first?.rule ?? .action(rules.fallback)
+        if readsRequests {
+            var scopes: [String: PermissionScope] = ["+": PermissionScope()]
+            var requests: [String: [String]] = [Intention.anyone: rules.steps(of: others, &scopes)]
+            for intention in named { requests[intention.source] = rules.steps(of: intention.rule, &scopes) }
+            (self.requests, self.scopes) = (requests, scopes)
+        } else {
+            let isAllowed = { (rule: Intention.Rule) -> Bool in rule == .action(.allow) && rules.token == nil }
+            self.allowsOthers = isAllowed(others)
+            self.exceptions = Set(named.filter { isAllowed($0.rule) != isAllowed(others) }.map(\.source))
+        }
+        if let last, self.named.union(last.named + [Intention.anyone]).allSatisfy({ self.keeps($0, from: last) }) {
+            (self.mark, self.revoked) = (last.mark, last.revoked)
+            return
+        }
+        let steps: String = self.requests.map { "\($0.sorted { $0.key < $1.key })" } ?? ""
+        self.mark = digest("\(last?.mark ?? origin) \(self.allowsOthers) \(self.exceptions.sorted())\(steps)")
+        guard let last else { return }
+        self.revoked = last.marks.revoking(with: self.mark, named: self.named, before: last.named) {
+            !self.keeps($0, from: last)
+        }
+    }
+
+    /// The callers with rules of their own.
+    private var named: Set<String> {
+        self.requests.map { Set($0.keys).subtracting([Intention.anyone]) } ?? self.exceptions
+    }
+
+    /// True if the caller may still do all that it could before. `*` stands for those without rules of their own.
+    private func keeps(_ caller: String, from last: ConnectionGate) -> Bool {
+        guard let new = self.requests, let old = last.requests else {
+            return self.allowsOthers != self.exceptions.contains(caller)
+                || last.allowsOthers == last.exceptions.contains(caller)
+        }
+        let steps: [String] = new[caller] ?? new[Intention.anyone] ?? []
+        return steps.admitsAll(of: old[caller] ?? old[Intention.anyone] ?? []) { now, was in
+            guard let wide = self.scopes?[now], let narrow = last.scopes?[was] else { return false }
+            return wide.includes(narrow)
+        }
+    }
+}
+
+/// 8 to 16 hexadecimal digits.
+func digest(_ text: String) -> String {
+    SHA256.hash(Array(text.utf8)).bytes.prefix(8).map { String($0, radix: 16) }.joined()
+}
+
+extension DestinationRules {
+    /// The first step that matches a request decides. `+` allows and `-` denies, and the digest of the condition follows.
+    fileprivate func steps(of rule: Intention.Rule, _ scopes: inout [String: PermissionScope]) -> [String] {
+        let first: [String] = self.token.map { ["-" + digest("\($0)")] } ?? []
+        guard case .permissions(let permissions) = rule else { return rule == .action(.allow) ? first + ["+"] : [] }
+        let steps: [String] = permissions.flatMap { permission -> [String] in
+            let condition: String = digest("\(permission)")
+            if permission.action == .deny { return ["-" + condition] }
+            scopes["+" + condition] = PermissionScope(permission)
+            return permission.token == nil ? ["+" + condition] : ["+" + condition, "-" + condition]
+        }
+        return first + steps + (self.fallback == .allow ? ["+"] : [])
+    }
+}
+
+extension [String] {
+    /// True if each step that allowed is still there or is included in another, and no further deny stands before that.
+    fileprivate func admitsAll(of old: [String], includes: (String, String) -> Bool) -> Bool {
+        self == old
+            || old.indices.filter { old[$0].hasPrefix("+") }.allSatisfy { place in
+                guard let now = self.firstIndex(where: { includes($0, old[place]) }) else { return false }
+                return Set(self[..<now].filter { $0.hasPrefix("-") }).isSubset(of: old[..<place])
+            }
+    }
+}
