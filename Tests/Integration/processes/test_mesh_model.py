@@ -1,4 +1,4 @@
-# takes: 60 s
+# takes: 150 s
 # needs: envoy
 """Real Envoys do what a model says, with generated entries and requests. So do they while an entry changes.
 

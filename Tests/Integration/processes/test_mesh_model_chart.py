@@ -1,4 +1,4 @@
-# takes: 30 s
+# takes: 50 s
 # needs: envoy 1.37.0
 """The model of the mesh also holds for the Envoy of the Helm chart. MODEL_SEEDS and MODEL_MINUTES work here, too."""
 

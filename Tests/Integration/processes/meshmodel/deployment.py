@@ -1,17 +1,22 @@
 """The real side: Envoys that run through all cases, and services that record what they get."""
 
 import base64
+import contextlib
 import functools
 import itertools
 import json
 import pathlib
+import queue
 import re
+import select
+import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
-from harness import Connection, Failed, Mesh, Request, eventually
+from harness import Connection, Failed, Instance, Mesh, Request, Token, Workload, eventually
 from harness.machines import MachineMesh
 from harness.meshes import KINDS
+from harness.workloads import Handler
 from identity_provider import IdentityProvider
 
 from .world import (
@@ -57,6 +62,12 @@ class Deployment:
         self.ports: dict[int, str] = {}
         #: The port at which each instance is registered.
         self.own_ports: dict[str, int] = {}
+        #: The instances with a running sidecar.
+        self.meshed: list[Instance] = []
+        self.sidecar_tokens: dict[str, Token] = {}
+        self.is_holding: bool = False
+        #: For each request that waits at an instance: its id, and whether the request has ended.
+        self.held_requests: queue.Queue[tuple[str, threading.Event]] = queue.Queue()
         #: What the names with a dollar sign stand for.
         self.texts = {name: f"function envoy_on_request(h) {code} end" for name, code in SCRIPTS.items()}
         for name, (signer, claims) in TOKENS.items():
@@ -77,16 +88,18 @@ class Deployment:
         for id, (service, version, health) in INSTANCES.items():
             respond, meta = functools.partial(self.respond, id), {"version": version}
             if service == "ext":
-                port = mesh.workload(respond, self.agent.host).port
+                port = self.able_to_hold(id, mesh.workload(respond, self.agent.host)).port
                 self.ports[port], self.own_ports[id] = id, port
                 row = {"Service": service, "Port": port, "Meta": meta}
                 self.agent.put("/v1/catalog/register", {"Node": id, "Address": self.agent.host, "Service": row})
                 continue
             sidecar = {"SidecarService": {"Checks": [{"Name": "Fixed", "TTL": "240h", "Status": health}]}}
             instance = mesh.register(service, id=id, respond=respond, Meta=meta, Connect=sidecar, Check=None)
+            self.able_to_hold(id, instance.workload)
             self.ports[instance.sidecar_port], self.own_ports[id] = id, instance.workload.port
             if health != "critical":
-                mesh.sidecar(instance)
+                self.meshed.append(instance)
+                self.start_sidecar(instance)
         upstreams = [{"DestinationName": name, "LocalBindPort": port} for port, name in UPSTREAMS.items()]
         mode = {"Mode": "transparent"} if isinstance(mesh, MachineMesh) else {}
         self.caller = mesh.service(SIDECAR, upstreams=upstreams, proxy=mode)
@@ -97,6 +110,10 @@ class Deployment:
         mesh.gateway("terminating", EXIT, services=["ext"]).wait()
         mesh.healthy("ext")
         eventually(self.streams, lambda found: len(found) == len(mesh.processes), what="all Envoys are connected")
+
+    def start_sidecar(self, instance: Instance) -> None:
+        self.sidecar_tokens[instance.id] = self.mesh.cluster.token(services=[instance.name])
+        self.mesh.sidecar(instance, token=self.sidecar_tokens[instance.id])
 
     def filled(self, text: str) -> str:
         return re.sub(r"\$\w+", lambda name: json.dumps(self.texts[name[0]])[1:-1], text)
@@ -153,6 +170,63 @@ class Deployment:
             return [kind for kind, is_quiet in kinds if not is_quiet or kind["Accepted"] != kind["Wanted"]]
 
         eventually(pending, lambda kinds: not kinds, what="the Envoys accept their configuration", pause=0)
+
+    # Streams
+
+    def able_to_hold(self, id: str, workload: Workload) -> Workload:
+        real = self
+
+        class Holder(Handler):
+            def handle(self) -> None:
+                if not (real.is_holding and INSTANCES[id].service == "db"):
+                    super().handle()
+                    return
+                with contextlib.suppress(OSError):
+                    while real.is_holding:
+                        self.connection.sendall(b"record\n")
+                        time.sleep(0.1)
+
+            def parse_request(self) -> bool:
+                is_valid = super().parse_request()
+                if is_valid and real.is_holding and "x-hold" in self.headers:
+                    events, ended = select.poll(), threading.Event()
+                    events.register(self.connection, select.POLLRDHUP)
+                    real.held_requests.put((id, ended))
+                    while real.is_holding and not events.poll(100):
+                        pass
+                    ended.set()
+                    self.close_connection = True
+                    return False
+                return is_valid
+
+        assert workload.server
+        workload.server.RequestHandlerClass = Holder
+        return workload
+
+    @contextlib.contextmanager
+    def holding(self) -> Iterator[None]:
+        """Meanwhile `db` speaks first and without end, and requests with the header `x-hold` get no response."""
+        self.is_holding, self.held_requests = True, queue.Queue()
+        try:
+            yield
+        finally:
+            self.is_holding = False
+
+    @contextlib.contextmanager
+    def without_tokens(self, service: str) -> Iterator[None]:
+        """Ends the tokens of the service's sidecars. Afterwards they start again with new ones."""
+        self.mesh.cluster.expect("refused a proxy", "ACL not found", "may still enforce old intentions")
+        own, count = [one for one in self.meshed if one.name == service], len(self.streams())
+        for instance in own:
+            self.agent.delete(f"/v1/acl/token/{self.sidecar_tokens[instance.id].accessor}")
+        eventually(self.streams, lambda found: len(found) == count - len(own), what="the agent refuses the tokens")
+        try:
+            yield
+        finally:
+            for instance in own:
+                instance.envoy.process.kill()
+                self.start_sidecar(instance)
+            eventually(self.streams, lambda found: len(found) == count, what="all Envoys are connected")
 
     # Calls
 

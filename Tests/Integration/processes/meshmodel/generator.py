@@ -23,11 +23,13 @@ from .world import (
     PROVIDERS,
     SCRIPTS,
     SIDECAR,
+    TCP_PORTS,
     TOKENS,
     UPSTREAMS,
     Block,
     Call,
     Entries,
+    Revocation,
 )  # fmt: skip
 
 #: Splits and redirects lead only to later ones, so they form no circle. `void` has no instance.
@@ -373,6 +375,16 @@ class Generator:
         other = self.entries()
         key = self.one(*(key for key in entries | other if entries.get(key) != other.get(key)))
         return dict(pruned({**entries, key: other.get(key)}))
+
+    def lasting_calls(self, calls: list[Call]) -> list[Call]:
+        """A silent connection to each TCP port, and the last calls of each source: those tend to reach a service."""
+        silent = [Call(SIDECAR, 7003), Call(GATEWAY, GATEWAY_TCP_PORT), Call(INGRESS, INGRESS_TCP_PORT)]
+        requests = [call for call in calls if call.port not in TCP_PORTS]
+        return silent + [call for one in silent for call in [own for own in requests if own.source == one.source][-4:]]
+
+    def revocation(self, pairs: list[tuple[str, str]]) -> Revocation:
+        source, service = self.one(*sorted(set(pairs)))
+        return Revocation(source, service, ends_tokens=bool(self.maybe(0.4, True)))
 
     def for_transparent_proxy(self, entries: Entries) -> Entries:
         """Only `ext` may be dialed directly: the other instances would each need a machine."""

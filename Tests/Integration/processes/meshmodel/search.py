@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from harness import Failed
 from harness.waiting import SEED
 
-from . import checks, model
+from . import checks, model, streams
 from .checks import Check, Difference
 from .deployment import BASE, Deployment, Refused
 from .generator import Generator
@@ -84,7 +84,13 @@ class Search:
         for _ in range(CHANGES):
             entries = generator.change(entries)
             failure = failure or self.change(entries, calls) or self.compare(checks.envoys, calls)
-        return failure
+        return failure or self.revoke(generator, calls)
+
+    def revoke(self, generator: Generator, calls: list[Call]) -> str:
+        before = dict(self.real.entries)
+        self.counts["revocations"] += 1
+        found = streams.during_revocation(self.real, generator.lasting_calls(calls), generator.revocation, PATIENCE)
+        return report(found, before) if found else ""
 
     def accepts(self, entries: Entries) -> bool:
         try:

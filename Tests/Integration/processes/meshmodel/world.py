@@ -111,6 +111,19 @@ class Outcome(NamedTuple):
     mark: str = ""
 
 
+class Revocation(NamedTuple):
+    source: str
+    service: str
+    #: The tokens of the service's sidecars end first.
+    ends_tokens: bool
+
+    def applied(self, entries: Entries) -> Entries:
+        key = ("service-intentions", self.service)
+        old = entries.get(key, {"Kind": key[0], "Name": key[1], "Sources": []})
+        others = [one for one in old["Sources"] if one["Name"] != self.source]
+        return {**entries, key: {**old, "Sources": [*others, {"Name": self.source, "Action": "deny"}]}}
+
+
 def at(block: Any, *names: str) -> Any:
     """The value at a path. As in Consul's structs, a zero is the same as nothing: both give an empty block."""
     for name in names:
