@@ -1,3 +1,4 @@
+import Glibc
 import NIOCore
 import NIOPosix
 import Sockets
@@ -19,9 +20,13 @@ extension ServerBootstrap {
     func bind(to address: ProxyDefinition.Address) async throws -> any Channel {
         switch address {
         case .port(let host, let port):
-            try await self.bind(to: SocketAddress(listeningAt: ListeningHosts.of(host), port: port)).get()
+            return try await self.bind(to: SocketAddress(listeningAt: ListeningHosts.of(host), port: port)).get()
         case .socket(let path):
-            try await self.bind(unixDomainSocketPath: path, cleanupExistingSocketFile: true).get()
+            // Replacing the file of a running proxy would take its calls.
+            if try await SocketAddress(unixDomainSocketPath: path).isTaken() {
+                throw IOError(errnoCode: EADDRINUSE, reason: "bind")
+            }
+            return try await self.bind(unixDomainSocketPath: path, cleanupExistingSocketFile: true).get()
         }
     }
 }
