@@ -122,6 +122,9 @@ public final class FakeCluster: FakeServer, FakeForwarder, VersionSource {
 
     public func viewsAreNew() { self.state.withLock { $0.viewsWereThere = false } }
 
+    /// Moves the clock of the log's entries.
+    public func pass(seconds: UInt64) { self.state.withLock { $0.wallTime += seconds * 1_000_000_000 } }
+
     @discardableResult
     public func apply(_ command: LogCommand, by identity: String = "", number: RequestNumber? = nil) -> LogResult {
         let (result, woken) = self.state.withLock { state in

@@ -71,7 +71,7 @@ extension Registry {
 
 extension TableIndexes {
     var highest: UInt64 {
-        max(max(max(self.kv, self.sessions), max(self.nodes, self.services)), max(self.checks, self.restore))
+        max(max(max(self.kv, self.sessions), max(self.nodes, self.services)), max(self.checks, self.prefixFloor))
     }
 }
 

@@ -14,6 +14,7 @@ extension Registry {
 
     /// `?recurse`, in bytewise order. The index is the highest of all keys and tombstones below the prefix, and of the
     /// deleted trees that contained it. If there are none below it, or if the prefix is empty, it is the index of the whole KV store.
+    /// Any prefix may have had the tombstones that have expired, so its index is at least theirs.
     public func kvEntries(prefix: ByteKey) -> Answer<[KVEntry]> {
         var entries: [KVEntry] = []
         var highest: UInt64 = 0
@@ -64,7 +65,7 @@ extension Registry {
             var under: UInt64 = self.lastDeletion(below: prefix, orLater: highest)
             // A key that exists is newer than the deletion of any tree above it.
             if under > 0, highest == 0 { self.forEachTombstone(above: prefix) { under = max(under, $1.row.index) } }
-            if under > 0 { index = max(under, self.tableIndexes.restore) }
+            if under > 0 { index = max(under, self.tableIndexes.prefixFloor) }
         }
         return Answer(value: value, index: index, watch: [WatchKey(table: .kv, key: prefix, isPrefix: true)])
     }

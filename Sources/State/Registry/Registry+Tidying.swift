@@ -54,9 +54,34 @@ extension Registry {
     private mutating func tidyTombstones(_ context: ApplyContext) {
         for _ in 0..<Self.tombstonesAtOnce {
             guard let turn = self.tombstoneQueue.first?.key, self.hasExpired(turn, at: context.now) else { return }
+            if turn.index > self.tableIndexes.prefixFloor {
+                // A tombstone from a damaged snapshot may have any index.
+                self.tableIndexes.forgotten = min(self.lastDeletion(inPeriodOf: turn), self.tableIndexes.kv)
+            }
             self.tombstoneQueue.remove(turn)
             self.tombstones.remove(turn.key)
         }
+    }
+
+    /// The index of the newest tombstone from the same quarter of an hour by the clock. If `forgotten` rose with each
+    /// tombstone, steady deletions would end each blocking query of an idle prefix at once. The periods are the same on all
+    /// servers, so one whose snapshot lacked the value has that of the others from the next period on.
+    private func lastDeletion(inPeriodOf oldest: TombstonePosition) -> UInt64 {
+        func period(_ position: TombstonePosition) -> UInt64 {
+            (self.tombstones.get(position.key)?.wallTime ?? 0) / Self.tombstonesOutlive.rawValue
+        }
+        let wanted: UInt64 = period(oldest)
+        var (low, high): (UInt64, UInt64) = (oldest.index, self.tombstoneQueue.last?.key.index ?? 0)
+        while low < high {
+            let middle: UInt64 = high - (high - low) / 2
+            var next: TombstonePosition?
+            self.tombstoneQueue.forEach(from: TombstonePosition(index: middle, key: ByteKey([]))) { position, _ in
+                next = position
+                return false
+            }
+            if let next, period(next) <= wanted { low = next.index } else { high = middle - 1 }
+        }
+        return low
     }
 
     /// Goes round the table. The delays have different lengths, so no order of the keys says which one ends first.

@@ -102,6 +102,12 @@ struct TableIndexes: Sendable, Equatable {
     var serviceExtinction: UInt64 = 0
     /// The index of the last restore. A prefix's index is never lower than this.
     var restore: UInt64 = 0
+    /// No tombstone that has expired since the last restore was newer than this. It is not hashed, because older versions
+    /// lack it. No command reads it.
+    var forgotten: UInt64 = 0
+
+    /// The lowest index of a prefix.
+    var prefixFloor: UInt64 { max(self.restore, self.forgotten) }
 }
 
 // MARK: - Applying

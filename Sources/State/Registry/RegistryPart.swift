@@ -224,6 +224,8 @@ extension Registry {
             return true
         }
         part.index = self.kvKeys(prefix: prefix).index
+        // A view of keys uses this index only as the floor, in agents of all versions.
+        part.tableIndexes.restore = self.tableIndexes.prefixFloor
     }
 
     /// Both lists are in order of their keys, whatever the order of `kinds`.

@@ -61,6 +61,10 @@ extension Registry {
         if self.indexOffset > 0 { try body(.meta(key: "index-offset", value: Self.bigEndian(self.indexOffset))) }
         try body(.meta(key: "sweep-client", value: Self.bigEndian(self.sweepClient)))
         try body(.meta(key: "sweep-lock-delay", value: self.sweepLockDelay.bytes))
+        // Older versions refuse unknown names. In them, the real row of this name replaces this one.
+        if self.tableIndexes.forgotten > 0 {
+            try body(.tableIndex(name: "restore", index: self.tableIndexes.forgotten))
+        }
         for (name, index) in self.tableIndexes.named { try body(.tableIndex(name: name, index: index)) }
     }
 
@@ -113,6 +117,8 @@ extension Registry {
         case .service(let service): self.loadService(service)
         case .check(let check): self.loadCheck(check)
         case .tableIndex(let name, let index):
+            // The first of two rows with this name is `forgotten`.
+            if name == "restore" { self.tableIndexes.forgotten = self.tableIndexes.restore }
             guard self.tableIndexes.set(name, index) else { throw .badRow("a table named \(quoted(name))") }
         case .serviceIndex(let name, let index): self.serviceIndexes.set(name, index)
         case .dedupClient(let client, let floor, let kept, let seenWall, let seenIndex):

@@ -63,7 +63,7 @@ public struct Touch: Sendable, Hashable {
 /// The answer of a query, with what a blocking query needs.
 public struct Answer<Value: Sendable>: Sendable {
     public var value: Value
-    /// The value of `X-Consul-Index`; never 0. It may go back after a restore, or when tombstones are removed.
+    /// The value of `X-Consul-Index`; never 0. It may go back only in another history.
     public var index: UInt64
     /// The watch keys that are touched when the answer may have changed.
     public var watch: [WatchKey]

@@ -37,6 +37,8 @@ import Testing
         let writes: [Write] = self.writes(world, ids).shuffled(using: &dice)
         var changed: Int = 0
         for (round, write) in writes.enumerated() {
+            // Tombstones expire with the next write.
+            if dice.chance(25) { world.access.fixture.cluster.pass(seconds: 600) }
             // Deletions have left some rows without their node or service, so only keys come back.
             if dice.chance(50) {
                 let key: String = dice.pick(world.keys.seen + world.keys.hidden)
@@ -62,12 +64,14 @@ import Testing
                 ("PUT", ""), ("PUT", ""), ("PUT", ""), ("DELETE", ""), ("DELETE", "?recurse"),
             ])
             let step: String = dice.chance(3) ? "/v1/kv/?recurse" : "/v1/kv/" + name + query
+            if dice.chance(10) { fixture.cluster.pass(seconds: 600) }
             _ = await fixture.ask(step.hasSuffix("recurse") ? "DELETE" : method, step, "\(round)")
             for target in names.map({ "/v1/kv/\($0)?recurse&stale" }) {
                 let now: Reply = await fixture.get(target)
-                guard let before = last.updateValue(now, forKey: target), before.short != now.short else { continue }
+                guard let before = last.updateValue(now, forKey: target) else { continue }
                 let indexes: [UInt64] = [before, now].map { UInt64($0["X-Consul-Index"] ?? "") ?? 0 }
-                #expect(indexes[0] < indexes[1], "\(target) after \(method) \(step)")
+                let least: UInt64 = indexes[0] + (before.short == now.short ? 0 : 1)
+                #expect(indexes[1] >= least, "\(target) after \(method) \(step)")
             }
         }
     }
@@ -80,9 +84,11 @@ import Testing
             // A refusal ends a watch.
             guard let index = now["X-Consul-Index"].flatMap({ UInt64($0) }), now.status < 500 else { continue }
             last[key] = now
-            if before.status >= 500 || before.short == now.short { continue }
-            changed += 1
+            if before.status >= 500 { continue }
             let earlier: UInt64 = before["X-Consul-Index"].flatMap { UInt64($0) } ?? 0
+            if key[0].hasPrefix("kv/") { #expect(index >= earlier, "\(key[0]) falls after \(step)") }
+            if before.short == now.short { continue }
+            changed += 1
             #expect(index > earlier, "\(key[0]) after \(step):\n\(before.short.prefix(300))\n\(now.short.prefix(300))")
         }
         return changed

@@ -172,7 +172,39 @@ struct KVIndexTests {
         #expect(world.registry.kvEntries(prefix: "a/").index == 3)
         world.pass(seconds: 1)
         try world.put("b", "later")
-        #expect(world.registry.kvEntries(prefix: "a/").index == 1)
+        #expect(world.tombstoneCount == 0 && world.registry.kvEntries(prefix: "a/").index == 3)
+    }
+
+    @Test func aSnapshotKeepsTheIndexOfAForgottenDeletionOutsideOfTheHash() throws {
+        var world = World()
+        try world.put("a/1")
+        try world.put("a/2")
+        try world.delete("a/2")
+        world.pass(seconds: 900)
+        try world.put("b")
+        var rows: [Row] = []
+        world.registry.forEachRow { rows.append($0) }
+        let loaded: Registry = try Registry(rows: rows)
+        #expect(loaded.kvEntries(prefix: "a/").index == 3 && loaded.restoreIndex == 0)
+        // Older versions write no such row, and overwrite it when they read one.
+        let place: Int = try #require(rows.firstIndex { if case .tableIndex = $0 { true } else { false } })
+        rows.remove(at: place)
+        let older: Registry = try Registry(rows: rows)
+        #expect(older.kvEntries(prefix: "a/").index == 1)
+        #expect(loaded.combinedHash == world.registry.combinedHash && older.combinedHash == loaded.combinedHash)
+    }
+
+    @Test func steadyDeletionsRaiseAnIdlePrefixOnlyEveryQuarterOfAnHour() throws {
+        var world = World()
+        try world.put("idle/1")
+        var indexes: [UInt64] = []
+        for step in 0..<720 {
+            world.pass(seconds: 10)
+            try world.put("jobs/\(step)")
+            try world.delete("jobs/\(step)")
+            indexes.append(world.registry.kvEntries(prefix: "idle/").index)
+        }
+        #expect(indexes == indexes.sorted() && (7...9).contains(Set(indexes).count))
     }
 
     @Test func tombstonesGoInSmallSteps() throws {

@@ -29,6 +29,7 @@ struct NaiveModel {
     var index: UInt64 = 0
     var now: UInt64 = 0
     var tableIndex: UInt64 = 0
+    var forgotten: UInt64 = 0
 
     private static func precedes(_ left: String, _ right: String) -> Bool {
         left.utf8.lexicographicallyPrecedes(right.utf8)
@@ -115,6 +116,10 @@ struct NaiveModel {
     mutating func tidy() {
         for _ in 0..<16 {
             guard let oldest = self.graves.first, self.now - oldest.at >= 900_000_000_000 else { return }
+            if oldest.index > self.forgotten {
+                let period = self.graves.filter { $0.at / 900_000_000_000 == oldest.at / 900_000_000_000 }
+                self.forgotten = period.map(\.index).max() ?? 0
+            }
             self.graves.removeFirst()
         }
     }
@@ -136,6 +141,6 @@ struct NaiveModel {
         guard let own = (live + dead).max() else { return max(1, self.tableIndex) }
         // A grave above the prefix may be that of a tree.
         let above = self.graves.filter { live.isEmpty && prefix.utf8.starts(with: $0.key.utf8) }.map(\.index)
-        return max(1, own, above.max() ?? 0)
+        return max(1, own, above.max() ?? 0, self.forgotten)
     }
 }

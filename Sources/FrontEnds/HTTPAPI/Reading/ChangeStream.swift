@@ -175,7 +175,7 @@ final class ChangeStream: @unchecked Sendable {
     private var position: String { "{\"Index\":\(self.index)}" }
 
     /// The id is the same for the same rows on every server. The index alone would not be enough, because it can repeat
-    /// after a deletion's tombstone was collected.
+    /// in another history.
     private var id: String {
         let digest = self.known.values.reduce(UInt64(self.known.count)) { $0 &+ $1 }
         return "\(self.index)-\(String(digest, radix: 16))"

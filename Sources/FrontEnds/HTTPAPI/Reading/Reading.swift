@@ -93,8 +93,7 @@ extension HTTPAPI {
                 ?? BlockingWait(
                     first: index, began: self.surroundings.now(),
                     time: min(longest, self.time(of: options, request)))
-            // A lower index than before means that the state was replaced by a backup, or that tombstones were
-            // collected. The client then starts again from there.
+            // A lower index than before means that the state was replaced. The client then starts again from there.
             while index <= options.index && index >= pause.first {
                 let left = pause.deadline.since(self.surroundings.now())
                 if left == .zero || request.connection?.ending == .draining { break }

@@ -22,13 +22,10 @@ struct WaitingQueries {
     private let keyCount: Int
     private let lockCount: Int
     private let host = SessionModel.host(0)
-    /// The leader's clock decides when old tombstones are deleted. If that clock jumps, the index of a prefix may decrease.
-    private let clocksAgree: Bool
 
     init(options: SwarmOptions) {
         self.keyCount = options.keys
         self.lockCount = options.lockKeys
-        self.clocksAgree = options.wallSkew < 10 * 60 * SwarmOptions.second
     }
 
     /// - Returns: the error. Nil if there is none.
@@ -60,11 +57,10 @@ struct WaitingQueries {
                 wrong ?? Self.check("lock", &self.locks, at: lock, registry.kvEntry(SessionModel.key(lock)), changes)
         }
         let prefix = ByteKey("key/")
-        let isPatient = !self.clocksAgree
         wrong =
-            wrong ?? Self.check("tree", &self.tree, registry.kvEntries(prefix: prefix), changes, mayGoBack: isPatient)
+            wrong ?? Self.check("tree", &self.tree, registry.kvEntries(prefix: prefix), changes)
         wrong =
-            wrong ?? Self.check("names", &self.names, registry.kvKeys(prefix: prefix), changes, mayGoBack: isPatient)
+            wrong ?? Self.check("names", &self.names, registry.kvKeys(prefix: prefix), changes)
         return wrong
     }
 
@@ -86,14 +82,12 @@ struct WaitingQueries {
     }
 
     private static func check<Value: Equatable & Sendable>(
-        _ name: String, _ known: inout Answer<Value>?, _ answer: Answer<Value>, _ changes: Changes,
-        mayGoBack: Bool = false
+        _ name: String, _ known: inout Answer<Value>?, _ answer: Answer<Value>, _ changes: Changes
     ) -> String? {
         defer { known = answer }
         guard let before = known else { return nil }
         if answer.index < before.index {
-            return mayGoBack
-                ? nil : "the index of the query for \(name) goes from \(before.index) back to \(answer.index)"
+            return "the index of the query for \(name) goes from \(before.index) back to \(answer.index)"
         }
         if answer.value == before.value { return nil }
         if answer.index == before.index {

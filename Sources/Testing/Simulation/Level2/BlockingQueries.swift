@@ -51,13 +51,10 @@ final class BlockingQueries {
     /// The queries that servers are working on.
     private var open: [Int] = []
     private var isStopped = false
-    /// The leader's clock decides when old tombstones are deleted. If that clock jumps, the index of a prefix may decrease.
-    private let clocksAgree: Bool
 
     init(world: World) {
         self.world = world
         self.random = SimulationRandom(seed: world.seed, concern: "queries")
-        self.clocksAgree = world.options.wallSkew < 10 * 60 * SwarmOptions.second
     }
 
     func begin() {
@@ -281,10 +278,7 @@ final class BlockingQueries {
         }
         guard let index = answer.index else { return fail("an answer without an index") }
         if index > self.world.invariants.committed { fail("shows a state at \(index), which is not committed") }
-        var mayGoBack = false
-        if case .tree = client.subject { mayGoBack = !self.clocksAgree }
-        if case .names = client.subject { mayGoBack = !self.clocksAgree }
-        if query.index > 0, index <= query.index, !mayGoBack,
+        if query.index > 0, index <= query.index,
             let server = (self.world.nodes[query.slot] as? ReplicaNode)?.server
         {
             // There is no change, so the wait time must be over.
@@ -294,7 +288,7 @@ final class BlockingQueries {
             }
         }
         let isSame = client.mode != .stale || client.server == query.server
-        if isSame, index < client.index, !mayGoBack { fail("the index goes from \(client.index) back to \(index)") }
+        if isSame, index < client.index { fail("the index goes from \(client.index) back to \(index)") }
         switch client.subject {
         case .key(let key):
             guard case .found(let value, let modifyIndex, _)? = HTTPClients.found(answer, key: key) else {
