@@ -1,5 +1,6 @@
 import APIFixtures
 import AccessPolicy
+import Authentication
 import ClusterAPI
 import HTTPAPI
 import Logging

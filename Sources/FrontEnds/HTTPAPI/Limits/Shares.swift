@@ -1,3 +1,4 @@
+import Authentication
 import ClusterAPI
 import Fairness
 import Forwarding
