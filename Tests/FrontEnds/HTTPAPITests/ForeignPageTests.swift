@@ -71,6 +71,24 @@ import Testing
         }
     }
 
+    @Test func onlyATokenThatExistsOpensARouteUnderAForeignName() async {
+        let access = AccessFixture()
+        _ = await access.bootstrap()
+        let page: [(String, String)] = [("Host", "page.example"), ("Accept-Language", "en")]
+        for route in HTTPAPI.allRoutes where route.method == .get {
+            let target: String = route.pattern.description.replacing("*", with: "web") + "?token=made-up"
+            let reply: Reply = await access.fixture.ask("GET", target, headers: page)
+            // After many unknown tokens, the status is 429.
+            #expect([403, 429].contains(reply.status), "\(route.name): \(reply.short)")
+        }
+        let honest = AccessFixture()
+        let small: String = await honest.token(#"key "a" { policy = "read" }"#, by: await honest.bootstrap())
+        for path in ["status/leader", "agent/version", "catalog/datacenters"] {
+            #expect(await honest.fixture.ask("GET", "/v1/\(path)?token=\(small)", headers: page).status == 200)
+            #expect(await honest.fixture.get("/v1/\(path)?token=made-up").status == 200)
+        }
+    }
+
     @Test func elsewhereOnlyABrowserWithoutATokenIsRefused() async {
         let access = AccessFixture()
         let token: String = await access.bootstrap()

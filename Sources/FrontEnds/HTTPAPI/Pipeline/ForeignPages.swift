@@ -14,24 +14,27 @@ extension HTTPAPI {
 
     /// Refuses a read that a foreign web page may have sent. At loopback, programs need no public name. Elsewhere, its headers
     /// tell a browser from a program.
-    func refuseForeignRead(_ request: APIRequest) throws(APIError) {
+    /// - Returns: false if a server must be asked who the caller is.
+    func checkHost(ofRead request: APIRequest) throws(APIError) -> Bool {
         let headers: RequestHeaders = request.received.headers
         // Nearly all requests name an address, or a name without a dot such as localhost.
         guard headers.host.utf8.contains(UInt8(ascii: ".")),
             !headers.host.utf8.allSatisfy({ $0 >= UInt8(ascii: ".") && $0 <= UInt8(ascii: ":") }),
             request.method.isRead, !request.isFromAgent, !request.client.isEncrypted,
             request.client.isAtLoopback || headers.seemsBrowser
-        else { return }
-        // An unknown token opens less than none.
-        let hasToken: Bool = !request.token.isEmpty && request.token != AccessToken.anonymousSecret
-        if hasToken && self.callers.isEnabled && !self.callers.awaitsFirstServer { return }
+        else { return true }
         let name: String = Self.name(in: headers.host)
         // Nobody can register these in the public DNS.
         if !name.contains(".") || [".localhost", ".local", ".internal", ".svc"].contains(where: name.hasSuffix) {
-            return
+            return true
         }
-        if self.isOwn(headers.host) { return }
-        if !self.isOpen(to: headers.pageOrigin) { throw .foreignName(headers.host) }
+        if self.isOwn(headers.host) || self.isOpen(to: headers.pageOrigin) { return true }
+        // A page can make up a token, and some routes never look at it. The down policy gives an unknown one no `.token`.
+        if !request.token.isEmpty, !self.callers.awaitsFirstServer {
+            guard let caller = request.identified ?? self.callers.known(request.token) else { return false }
+            if caller.kind == .token || caller.kind == .recovery { return true }
+        }
+        throw .foreignName(headers.host)
     }
 
     /// Refuses a write that a foreign web page sends.

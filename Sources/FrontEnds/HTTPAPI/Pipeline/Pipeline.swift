@@ -87,7 +87,7 @@ extension HTTPAPI {
         if let redirection = self.redirectToCleanPath(request) { return .answer(redirection) }
         guard let route = request.route else { return .answer(request.answerWithoutRoute) }
         try self.refuseForbiddenWrite(request)
-        try self.refuseForeignRead(request)
+        guard try self.checkHost(ofRead: request) else { return .identify }
         try request.refuseEnterpriseParameters()
         try self.refuseIgnoredConditions(of: request, route)
         try request.readIdempotencyKey(for: route)
