@@ -29,7 +29,9 @@ public struct ACLRoutes {
             Route(
                 .post, "/v1/internal/acl/authorize", AccessHandlers.authorize, of: .acl, needs: .byContent,
                 audit: .internalCall),
-            Route(.get, "/v1/acl/tokens", AccessTokenHandlers.list, of: .acl, needs: .single(.read, .acl)),
+            Route(
+                .get, "/v1/acl/tokens", AccessTokenHandlers.list, of: .acl,
+                selects: ["authmethod", "policy", "role", "servicename"], needs: .single(.read, .acl)),
             Route(
                 .get, "/v1/acl/token/*", AccessTokenHandlers.read, of: .acl, needs: .single(.read, .acl),
                 traits: .secretInPath),
@@ -52,7 +54,9 @@ public struct ACLRoutes {
             Route(
                 .get, "/v1/acl/policy/name/*", AccessPolicyHandlers.readByName, of: .acl, needs: .single(.read, .acl),
                 traits: .small),
-            Route(.get, "/v1/acl/roles", AccessRoleHandlers.list, of: .acl, needs: .single(.read, .acl)),
+            Route(
+                .get, "/v1/acl/roles", AccessRoleHandlers.list, of: .acl, selects: ["policy"],
+                needs: .single(.read, .acl)),
             Route(
                 .get, "/v1/acl/role/*", AccessRoleHandlers.read, of: .acl, needs: .single(.read, .acl), traits: .small),
             Route(
@@ -110,7 +114,9 @@ public struct ACLRoutes {
                 audit: .internalCall),
             Route(.get, "/v1/acl/auth-methods", self.authMethods.list, of: .acl, needs: .single(.read, .acl)),
             Route(.get, "/v1/acl/auth-method/*", self.authMethods.read, of: .acl, needs: .single(.read, .acl)),
-            Route(.get, "/v1/acl/binding-rules", BindingRuleHandlers.list, of: .acl, needs: .single(.read, .acl)),
+            Route(
+                .get, "/v1/acl/binding-rules", BindingRuleHandlers.list, of: .acl, selects: ["authmethod"],
+                needs: .single(.read, .acl)),
             Route(.get, "/v1/acl/binding-rule/*", BindingRuleHandlers.read, of: .acl, needs: .single(.read, .acl)),
             Route(.put, "/v1/acl/auth-method", self.authMethods.write, of: .acl, needs: .single(.write, .acl)),
             Route(.put, "/v1/acl/auth-method/*", self.authMethods.write, of: .acl, needs: .single(.write, .acl)),
@@ -134,7 +140,8 @@ public struct ACLRoutes {
             Route(
                 .get, NodePath.accessIndex, CallerHandlers.index, of: .status, needs: .free, audit: .internalCall),
             Route(
-                .get, "/v1/internal/acl/dry-run", AccessUseHandlers.dryRun, of: .status, needs: .byContent,
+                .get, "/v1/internal/acl/dry-run", AccessUseHandlers.dryRun, of: .status, selects: ["since"],
+                needs: .byContent,
                 audit: .internalCall),
             Route(
                 .get, "/v1/internal/acl/unused", AccessUseHandlers.unused, of: .status, needs: .byContent,

@@ -34,13 +34,15 @@ public struct AgentRoutes {
                 needs: .here(.read, .agent),
                 answeredBy: .thisNode),
             Route(
-                .get, "/v1/agent/top", TopHandlers.top, of: .agent, needs: .here(.read, .agent), answeredBy: .thisNode),
+                .get, "/v1/agent/top", TopHandlers.top, of: .agent, selects: ["limit"], needs: .here(.read, .agent),
+                answeredBy: .thisNode),
             Route(.get, "/v1/agent/ready", self.process.ready, of: .status, needs: .free, answeredBy: .thisNode),
             Route(
                 .get, "/v1/agent/version", self.node.version, of: .agent, takes: .anyDatacenter, needs: .free,
                 answeredBy: .thisNode),
             Route(
-                .get, "/v1/agent/members", self.node.members, of: .agent, takes: .filter, needs: .byContent,
+                .get, "/v1/agent/members", self.node.members, of: .agent, takes: .filter, selects: ["segment"],
+                needs: .byContent,
                 lists: .all(.node),
                 answeredBy: .serverOfAgent, traits: .sharesCalls),
             Route(
@@ -139,13 +141,15 @@ public struct AgentRoutes {
     private var eventRoutes: [Route] {
         [
             Route(
-                .put, "/v1/event/fire/*", self.events.fire, of: .event, takes: .tag, needs: .named(.write, .event),
+                .put, "/v1/event/fire/*", self.events.fire, of: .event, takes: .tag, selects: ["node", "service"],
+                needs: .named(.write, .event),
                 retry: .numbered),
             Route(
                 .get, NodePath.events, self.events.everywhere, of: .event, needs: .byContent, lists: .events,
                 audit: .internalCall, traits: [.repeatsBodies, .sharesCalls, .small]),
             Route(
-                .get, "/v1/event/list", self.events.list, of: .event, needs: .byContent, lists: .events,
+                .get, "/v1/event/list", self.events.list, of: .event, selects: ["name"], needs: .byContent,
+                lists: .events,
                 answeredBy: .thisNode, traits: .small),
         ]
     }

@@ -47,18 +47,23 @@ public struct MeshRoutes {
                 .post, "/v1/connect/intentions", IntentionHandlers.create, of: .intention, needs: .byContent,
                 traits: .sharedWrite),
             Route(
-                .get, "/v1/connect/intentions/match", IntentionHandlers.match, of: .intention, needs: .byContent,
-                view: { _ in .intentions }),
-            Route(.get, "/v1/connect/intentions/check", IntentionHandlers.check, of: .intention, needs: .byContent),
-            Route(
-                .get, "/v1/connect/intentions/exact", IntentionHandlers.exact, of: .intention, needs: .byContent,
+                .get, "/v1/connect/intentions/match", IntentionHandlers.match, of: .intention, selects: ["by", "name"],
+                needs: .byContent,
                 view: { _ in .intentions }),
             Route(
-                .put, "/v1/connect/intentions/exact", IntentionHandlers.putExact, of: .intention, needs: .byContent,
+                .get, "/v1/connect/intentions/check", IntentionHandlers.check, of: .intention,
+                selects: ["destination", "source"], needs: .byContent),
+            Route(
+                .get, "/v1/connect/intentions/exact", IntentionHandlers.exact, of: .intention,
+                selects: ["destination", "source"], needs: .byContent,
+                view: { _ in .intentions }),
+            Route(
+                .put, "/v1/connect/intentions/exact", IntentionHandlers.putExact, of: .intention,
+                selects: ["destination", "source"], needs: .byContent,
                 traits: .sharedWrite),
             Route(
                 .delete, "/v1/connect/intentions/exact", IntentionHandlers.deleteExact, of: .intention,
-                needs: .byContent, traits: .sharedWrite),
+                selects: ["destination", "source"], needs: .byContent, traits: .sharedWrite),
             Route(.get, "/v1/connect/intentions/*", IntentionHandlers.byID, of: .intention, needs: .byContent),
             Route(
                 .put, "/v1/connect/intentions/*", IntentionHandlers.update, of: .intention, needs: .byContent,
@@ -122,7 +127,8 @@ public struct MeshRoutes {
                 lists: .all(.service),
                 answeredBy: .thisNode),
             Route(
-                .get, "/v1/connect/outdated-proxies", self.arrival.outdated, of: .service, needs: .byContent,
+                .get, "/v1/connect/outdated-proxies", self.arrival.outdated, of: .service, selects: ["destination"],
+                needs: .byContent,
                 audit: .internalCall),
             Route(
                 .get, NodePath.heldIntentions, self.arrival.reports, of: .status, needs: .agents,

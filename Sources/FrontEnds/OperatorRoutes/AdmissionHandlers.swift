@@ -14,7 +14,8 @@ enum AdmissionHandlers {
             Route(.get, "/v1/operator/join-tokens", Self.tokens, of: .operator, needs: read),
             Route(.put, "/v1/operator/join-token", Self.makeToken, of: .operator, needs: write),
             Route(
-                .delete, "/v1/operator/join-token/*", Self.revoke, of: .operator, needs: write, traits: .secretInPath),
+                .delete, "/v1/operator/join-token/*", Self.revoke, of: .operator, selects: ["role"], needs: write,
+                traits: .secretInPath),
             Route(.get, "/v1/operator/shut-out", Self.shutOuts, of: .operator, needs: read),
             Route(.put, "/v1/operator/shut-out/*", Self.shutOut, of: .operator, needs: write),
             Route(.delete, "/v1/operator/shut-out/*", Self.letIn, of: .operator, needs: write),

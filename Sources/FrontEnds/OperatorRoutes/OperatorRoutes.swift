@@ -37,13 +37,13 @@ public struct OperatorRoutes {
                 needs: .single(.read, .operator)),
             Route(
                 .delete, "/v1/operator/raft/peer", OperatorHandlers.removePeer, of: .operator,
-                needs: .single(.write, .operator)),
+                selects: ["address", "id"], needs: .single(.write, .operator)),
             Route(
                 .post, "/v1/operator/raft/transfer-leader", OperatorHandlers.transferLeader, of: .operator,
-                needs: .single(.write, .operator)),
+                selects: ["id"], needs: .single(.write, .operator)),
             Route(
                 .put, "/v1/operator/raft/transfer-leader", OperatorHandlers.transferLeader, of: .operator,
-                needs: .single(.write, .operator)),
+                selects: ["id"], needs: .single(.write, .operator)),
             Route(
                 .get, "/v1/operator/autopilot/health", self.health.health, of: .operator,
                 needs: .single(.read, .operator)),
@@ -83,7 +83,9 @@ public struct OperatorRoutes {
     private var dataRoutes: [Route] {
         [
             Route(
-                .get, "/v1/operator/journal", JournalHandlers.list, of: .operator, needs: .byContent, lists: .journal,
+                .get, "/v1/operator/journal", JournalHandlers.list, of: .operator,
+                selects: ["after", "by", "key", "kind", "limit", "node", "service", "since", "until"],
+                needs: .byContent, lists: .journal,
                 stream: .journal),
             Route(.get, "/v1/snapshot", self.snapshots.save, of: .operator, needs: .single(.write, .acl)),
             Route(

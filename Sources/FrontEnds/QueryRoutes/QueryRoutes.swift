@@ -10,7 +10,7 @@ public enum QueryRoutes {
         Route(.get, "/v1/query", QueryHandlers.list, of: .query, needs: .byContent, lists: .all(.query)),
         Route(.post, "/v1/query", QueryHandlers.create, of: .query, needs: .byContent),
         Route(
-            .get, "/v1/query/*", QueryHandlers.read, of: .query, needs: .byContent,
+            .get, "/v1/query/*", QueryHandlers.read, of: .query, selects: ["connect", "limit"], needs: .byContent,
             traits: [.needsClientAddress, .keepsLastResult]),
         Route(
             .put, "/v1/query/*", QueryHandlers.update, of: .query, takes: .ifIndex, needs: .byContent,
@@ -25,8 +25,12 @@ public enum QueryRoutes {
             .get, "/v1/coordinate/datacenters", CoordinateHandlers.datacenters, of: .status, takes: .anyDatacenter,
             needs: .free,
             answeredBy: .serverOfAgent),
-        Route(.get, "/v1/coordinate/nodes", CoordinateHandlers.nodes, of: .node, needs: .byContent, lists: .all(.node)),
-        Route(.get, "/v1/coordinate/node/*", CoordinateHandlers.node, of: .node, needs: .named(.read, .node)),
+        Route(
+            .get, "/v1/coordinate/nodes", CoordinateHandlers.nodes, of: .node, selects: ["segment"], needs: .byContent,
+            lists: .all(.node)),
+        Route(
+            .get, "/v1/coordinate/node/*", CoordinateHandlers.node, of: .node, selects: ["segment"],
+            needs: .named(.read, .node)),
         Route(
             .put, "/v1/coordinate/update", CoordinateHandlers.update, of: .node, needs: .byContent, audit: .routine,
             retry: .numbered, traits: [.refusesIdempotencyKey, .datacenterInBody]),

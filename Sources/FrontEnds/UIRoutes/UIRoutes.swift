@@ -25,7 +25,8 @@ public struct UIRoutes {
                 .get, "/v1/health/overview", self.health.overview, of: .service, needs: .byContent,
                 lists: .all(.node, .service), traits: .answersFromCache),
             Route(
-                .get, "/v1/internal/ui/keys/*", UIHandlers.keys, of: .key, needs: .byContent, lists: .keysBeneath,
+                .get, "/v1/internal/ui/keys/*", UIHandlers.keys, of: .key, selects: ["after", "limit"],
+                needs: .byContent, lists: .keysBeneath,
                 audit: .internalCall),
             Route(
                 .get, "/v1/internal/ui/nodes", UIHandlers.nodes, of: .node, takes: .filter, needs: .byContent,
@@ -42,12 +43,13 @@ public struct UIRoutes {
                 needs: .named(.read, .service), lists: .all(.node, .service), audit: .internalCall),
             Route(
                 .get, "/v1/internal/ui/service-topology/*", self.topology.topology, of: .service,
-                needs: .named(.read, .service), lists: .all(.node, .service), audit: .internalCall),
+                selects: ["kind"], needs: .named(.read, .service), lists: .all(.node, .service), audit: .internalCall),
             Route(
                 .get, "/v1/internal/ui/routing/*", UIHandlers.routing, of: .service, needs: .named(.read, .service),
                 lists: .all(.node, .service), audit: .internalCall),
             Route(
-                .get, "/v1/internal/ui/metrics-proxy/*", UIHandlers.metrics, of: .service, needs: .byContent,
+                .get, "/v1/internal/ui/metrics-proxy/*", UIHandlers.metrics, of: .service, selects: Route.selectors,
+                needs: .byContent,
                 answeredBy: .thisNode, audit: .internalCall),
         ]
     }

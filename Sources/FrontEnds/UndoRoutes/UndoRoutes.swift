@@ -18,16 +18,19 @@ public struct UndoRoutes: Sendable {
     public var all: [Route] {
         [
             Route(
-                .post, "/v1/snapshot/plan", self.plan, of: .operator, needs: .single(.write, .acl), body: .stream,
+                .post, "/v1/snapshot/plan", self.plan, of: .operator, selects: ["key"], needs: .single(.write, .acl),
+                body: .stream,
                 audit: .read, retry: .read),
             Route(
                 .get, "/v1/operator/journal/undo", UndoHandler(snapshot: self.snapshot).plan, of: .operator,
+                selects: ["by", "key", "since", "until"], needs: .byContent),
+            Route(
+                .get, "/v1/operator/journal/history", self.history, of: .operator, selects: ["key", "limit"],
                 needs: .byContent),
-            Route(.get, "/v1/operator/journal/history", self.history, of: .operator, needs: .byContent),
             Route(
                 .delete, "/v1/operator/journal/history", ErasureHandler(snapshot: self.snapshot).erase,
                 of: .operator,
-                needs: .single(.write, .operator), retry: .always),
+                selects: ["key"], needs: .single(.write, .operator), retry: .always),
         ]
     }
 

@@ -1,4 +1,5 @@
 import APIFixtures
+import ClusterAPI
 import HTTPAPI
 import Logging
 import Protocol
@@ -39,6 +40,46 @@ import Testing
             "PUT /v1/operator/autopilot/configuration",
         ],
         "acquire=x": ["PUT /v1/kv/*"], "release=x": ["PUT /v1/kv/*"], "dry-run": ["PUT /v1/config"],
+    ]
+
+    /// The routes that choose their rows by each parameter.
+    private static let selected: [String: [String]] = [
+        "address": ["DELETE /v1/operator/raft/peer"],
+        "after": ["GET /v1/internal/ui/keys/*", "GET /v1/operator/journal"],
+        "authmethod": ["GET /v1/acl/tokens", "GET /v1/acl/binding-rules"],
+        "by": ["GET /v1/connect/intentions/match", "GET /v1/operator/journal", "GET /v1/operator/journal/undo"],
+        "connect": ["GET /v1/query/*"],
+        "destination": [
+            "GET /v1/connect/intentions/check", "GET /v1/connect/intentions/exact", "PUT /v1/connect/intentions/exact",
+            "DELETE /v1/connect/intentions/exact", "GET /v1/connect/outdated-proxies",
+        ],
+        "id": [
+            "DELETE /v1/operator/raft/peer", "POST /v1/operator/raft/transfer-leader",
+            "PUT /v1/operator/raft/transfer-leader",
+        ],
+        "key": [
+            "GET /v1/operator/journal", "POST /v1/snapshot/plan", "GET /v1/operator/journal/undo",
+            "GET /v1/operator/journal/history", "DELETE /v1/operator/journal/history",
+        ],
+        "kind": ["GET /v1/internal/ui/service-topology/*", "GET /v1/operator/journal"],
+        "limit": [
+            "GET /v1/query/*", "GET /v1/agent/top", "GET /v1/internal/ui/keys/*", "GET /v1/operator/journal",
+            "GET /v1/operator/journal/history",
+        ],
+        "name": ["GET /v1/connect/intentions/match", "GET /v1/event/list"],
+        "node": ["GET /v1/operator/journal", "PUT /v1/event/fire/*"],
+        "policy": ["GET /v1/acl/tokens", "GET /v1/acl/roles"],
+        "prefix": [],
+        "role": ["GET /v1/acl/tokens", "DELETE /v1/operator/join-token/*"],
+        "segment": ["GET /v1/coordinate/nodes", "GET /v1/coordinate/node/*", "GET /v1/agent/members"],
+        "service": ["GET /v1/operator/journal", "PUT /v1/event/fire/*"],
+        "servicename": ["GET /v1/acl/tokens"],
+        "since": ["GET /v1/internal/acl/dry-run", "GET /v1/operator/journal", "GET /v1/operator/journal/undo"],
+        "source": [
+            "GET /v1/connect/intentions/check", "GET /v1/connect/intentions/exact", "PUT /v1/connect/intentions/exact",
+            "DELETE /v1/connect/intentions/exact",
+        ],
+        "until": ["GET /v1/operator/journal", "GET /v1/operator/journal/undo"],
     ]
 
     /// Takes all routes, as a Consul does that ignores what it does not know.
@@ -82,6 +123,35 @@ import Testing
             }
         }
         #expect(fixture.cluster.proposals.isEmpty && relay.count.load(ordering: .relaxed) == 0)
+    }
+
+    @Test func aRouteRefusesTheSelectorsOfOthersAlsoDuringAMigration() async {
+        #expect(Set(Self.selected.keys) == Set(Route.selectors))
+        let (fixture, relay): (APIFixture, Careless) = (APIFixture(), Careless())
+        let migrating: HTTPAPI = Self.relaying(to: relay)
+        let passedOn: [String] = NodePath.all.map(\.description) + ["/v1/internal/ui/metrics-proxy/*"]
+        for route in HTTPAPI.allRoutes where !passedOn.contains(route.pattern.description) {
+            if case .agents = route.needs { continue }
+            for (name, takers) in Self.selected {
+                let isTaken: Bool = takers.contains(route.name)
+                for api in isTaken ? [fixture.api] : [fixture.api, migrating] {
+                    let reply: Reply = await Self.ask(api, route, "\(name)=x")
+                    let isRefused: Bool = reply.short.hasPrefix("400 ?\(name) is not supported")
+                    #expect(isRefused != isTaken, "\(route.name)?\(name): \(reply.short)")
+                }
+            }
+        }
+        #expect(relay.count.load(ordering: .relaxed) == 0)
+    }
+
+    @Test(arguments: ["separator", "seperator"])
+    func aSeparatorNeedsAListOfNames(_ name: String) async {
+        let fixture = APIFixture()
+        for key in ["a/1", "a/b/2"] { _ = await fixture.put("/v1/kv/\(key)", "1") }
+        #expect(await fixture.get("/v1/kv/a/?recurse&\(name)=/").short.hasPrefix("400 ?separator"))
+        #expect(await fixture.get("/v1/kv/a/?recurse&\(name)=").status == 200)
+        #expect(await fixture.get("/v1/kv/a/?recurse=1&keys=True&\(name)=/").body == #"["a/1","a/b/"]"#)
+        #expect(await fixture.get("/v1/kv/a/1?raw&\(name)=/").short == "200 1")
     }
 
     @Test func aListThatTakesAConditionObeysIt() async {
@@ -156,7 +226,7 @@ import Testing
     @Test("Empty parameters and the agent's own datacenter are no conditions")
     func honestClients() async {
         let world = await AccessWorld()
-        let blanks: String = "dc=dc1&filter=&node-meta=&peer=&separator=&passing=false&dry-run=0"
+        let blanks: String = "dc=dc1&filter=&node-meta=&peer=&separator=&passing=false&dry-run=0&node=&connect=false"
         for row in AccessRow.all where row.ends {
             var row: AccessRow = row
             row.target += (row.target.contains("?") ? "&" : "?") + blanks

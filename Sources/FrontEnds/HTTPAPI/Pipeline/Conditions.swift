@@ -22,10 +22,18 @@ extension Route {
         public static var ifIndex: Conditions { Conditions(rawValue: 1 << 9) }
     }
 
+    /// The parameters with which single routes choose rows.
+    public static let selectors: [String] = [
+        "address", "after", "authmethod", "by", "connect", "destination", "id", "key", "kind", "limit", "name", "node",
+        "policy", "prefix", "role", "segment", "service", "servicename", "since", "source", "until",
+    ]
+
     /// False if the parameter narrows the request, and the handler would ignore it. Clients send empty ones for "not set".
     fileprivate func obeys(_ parameter: Query.Parameter, at datacenter: @autoclosure () -> String) -> Bool {
-        let value: String = parameter.value
-        return switch parameter.name {
+        let (name, value): (String, String) = (parameter.name, parameter.value)
+        return switch name {
+        // Most requests have only these.
+        case "index", "wait", "stale", "cached", "consistent", "token", "raw", "recurse": true
         case "filter": value.isEmpty || self.takes.contains(.filter)
         case "node-meta": value.isEmpty || self.takes.contains(.nodeMeta)
         case "tag": value.isEmpty || self.takes.contains(.tag)
@@ -38,14 +46,16 @@ extension Route {
         case "dry-run": self.takes.contains(.dryRun) || goBool(value) == false
         case "dc" where self.answeredBy == .thisNode || self.answeredBy == .serverOfAgent:
             value.isEmpty || self.takes.contains(.anyDatacenter) || equalsIgnoringCase(value.utf8, datacenter().utf8)
-        default: !(parameter.name.utf8.contains { $0 >= 65 && $0 <= 90 } && Self.isCondition(parameter.name))
+        case _ where Self.selectors.contains(name):
+            value.isEmpty || self.selects.contains(name) || name == "connect" && goBool(value) == false
+        default: !(name.utf8.contains { $0 >= 65 && $0 <= 90 } && Self.isCondition(name))
         }
     }
 
     /// Handlers know these names only in lower case.
     private static func isCondition(_ name: String) -> Bool {
-        ["filter", "node-meta", "tag", "separator", "cas", "peer", "passing", "dry-run", "dc", "datacenter"]
-            .contains(name.asciiLowercased)
+        let common: [String] = ["filter", "node-meta", "tag", "separator", "cas", "peer", "passing", "dry-run", "dc"]
+        return (common + ["datacenter"] + Self.selectors).contains(name.asciiLowercased)
     }
 }
 
@@ -59,7 +69,13 @@ extension HTTPAPI {
             let own: String = self.cluster.identity.datacenter
             throw APIError(400, "?dc: \(route.name) works only in the agent's own datacenter, \(own)")
         }
-        guard request.query.parameters.count > 1, !request.method.isRead else { return }
+        guard request.query.parameters.count > 1 else { return }
+        if route.takes.contains(.separator), request.query.has("recurse"), !request.query.has("keys"),
+            (request.query.all("separator") + request.query.all("seperator")).contains(where: { !$0.isEmpty })
+        {
+            throw APIError(400, "?separator is not supported with ?recurse alone: add ?keys, or leave it out")
+        }
+        if request.method.isRead { return }
         if Set(request.query.all("dc")).count > 1 { throw APIError(400, "?dc is given twice: name one datacenter") }
     }
 }

@@ -104,6 +104,7 @@ public final class Route: Sendable {
     let handler: Handler
     let subject: Subject
     let takes: Conditions
+    let selects: [String]
     public let needs: RouteNeed
     let lists: ListedRights?
     let answeredBy: Answerer
@@ -121,6 +122,7 @@ public final class Route: Sendable {
 
     /// - Parameters:
     ///   - takes: the conditions that the handler obeys. A request with another one is refused.
+    ///   - selects: those of `selectors` that the handler obeys. The others are refused, too.
     ///   - needs: the right that is checked before the handler runs.
     ///   - lists: what callers need to see the whole answer. Nil if the handler asks for it itself.
     ///   - retry: `.numbered` for a write of exactly one command. It then accepts `Idempotency-Key`, too. The default is
@@ -130,8 +132,8 @@ public final class Route: Sendable {
     ///   - onLoop: answers quick requests, see `APIRequest.isQuick`.
     public init(
         _ method: APIMethod, _ pattern: StaticString, _ handler: @escaping Handler, of subject: Subject,
-        takes: Conditions = [], needs: RouteNeed, lists: ListedRights? = nil, answeredBy: Answerer = .servers,
-        body: Body = .other,
+        takes: Conditions = [], selects: [String] = [], needs: RouteNeed, lists: ListedRights? = nil,
+        answeredBy: Answerer = .servers, body: Body = .other,
         audit: Audit? = nil, retry: ForwardRetry? = nil, stream: ListKind? = nil, traits: Traits = [],
         view: (@Sendable (APIRequest) -> ViewTopic?)? = nil, onLoop: LoopHandler? = nil
     ) {
@@ -153,6 +155,8 @@ public final class Route: Sendable {
         self.onLoop = onLoop
         let isForNodes: Bool =
             if case .agents = needs { true } else { NodePath.all.contains { "\($0)" == "\(pattern)" } }
+        // Nodes of other versions may send more than this one reads.
+        self.selects = isForNodes ? Self.selectors : selects
         self.crossesLinks = answeredBy == .servers && !isForNodes
         self.counters = RouteTable.counters(for: Array(pattern.description.utf8))
     }
