@@ -9,6 +9,7 @@ extension ViewTopic {
         case .service, .node, .nodes, .services, .checks, .meshNames, .meshService, .meshGateways: true
         case .keys: false
         case .far(let topic, _): topic.crossesLinks
+        case .documents where self == .preparedQueries: true
         case .documents(let kinds):
             kinds.allSatisfy {
                 $0 == VirtualAddress.kind || $0 == Registry.peeringKind || ConfigEntry.Kind(rawValue: $0) != nil

@@ -91,9 +91,13 @@ public actor ViewCache {
     }
 
     /// The topic's version in this state or in a later one.
-    public func version(of topic: ViewTopic, in registry: Registry) -> Version {
+    /// - Parameter shown: for a topic whose rows agents get in another form.
+    public func version(
+        of topic: ViewTopic, in registry: Registry, shown: Registry.ShownRows? = nil
+    ) -> Version {
         self.uses += 1
-        let mark = registry.mark(of: topic)
+        var mark: [UInt128] = registry.mark(of: topic)
+        if let shown { mark.append(UInt128(shown.mark)) }
         if var entry = self.entries[topic] {
             entry.lastUse = self.uses
             // The index of another datacenter goes back with its history.
@@ -103,7 +107,7 @@ public actor ViewCache {
                 return entry.newest
             }
             self.rows -= entry.rows
-            let part = registry.part(topic)
+            let part: RegistryPart = shown?.part() ?? registry.part(topic)
             let digest = part.digest
             if digest != entry.newest.digest {
                 // One large topic must not push all others out.
@@ -117,7 +121,7 @@ public actor ViewCache {
             self.keep(entry, topic)
             return entry.newest
         }
-        let part = registry.part(topic)
+        let part: RegistryPart = shown?.part() ?? registry.part(topic)
         let version = Version(part: part, digest: part.digest)
         // Anybody can ask for any number of names that don't exist, and their rows are found at once.
         if part.rowCount > 0 { self.keep(Entry(mark: mark, newest: version, lastUse: self.uses), topic) }

@@ -17,8 +17,10 @@ struct DNSAsker: Sendable {
     var token = ""
     /// Finds the callers of prepared queries with their own token. Nil while access control is off.
     var callers: (any CallerDirectory)?
-    /// The server has the key that opens these tokens. Only servers execute prepared queries.
+    /// The server has the key that opens these tokens. Nil at a client agent.
     var server: (any ServerAPI)?
+    /// The prepared query that a client agent executes itself, and the name that has found it.
+    var local: (name: String, found: LocalQuery)?
     /// Learns whether the caller may not see something that the question is about. Nil if nobody wants to know.
     var hidden: HiddenRows?
     /// False if the question is answered from a client agent's view.

@@ -126,14 +126,16 @@ public struct DNSResponder: Sendable {
     }
 
     /// Nil unless the packet asks for a prepared query, of any datacenter.
-    func preparedQuery(in packet: [UInt8]) -> DNSMessage? {
+    func preparedQuery(in packet: [UInt8]) -> (message: DNSMessage, name: String, isFar: Bool)? {
         guard let query = self.question(in: packet), let domain = self.settings.zone(of: query.questions[0].name) else {
             return nil
         }
         let labels: [String] = query.questions[0].name.labels(before: domain)
-        var target = DNSTarget(labels: labels, datacenter: self.settings.datacenter)
-        if case .unknown = target, let far = DNSTarget.far(labels: labels) { target = far.target }
-        if case .query = target { return query }
+        let target = DNSTarget(labels: labels, datacenter: self.settings.datacenter)
+        if case .query(let name) = target { return (query, name, false) }
+        if case .unknown = target, case .query(let name)? = DNSTarget.far(labels: labels)?.target {
+            return (query, name, true)
+        }
         return nil
     }
 

@@ -247,13 +247,14 @@ extension DNSServer {
         return job.responder.finish(draft)
     }
 
-    /// Asks a server. If that fails for a prepared query, its last answer is better than none.
+    /// Asks a server. If that fails for a prepared query of another datacenter, its last answer is better than none.
     private func forwardOrRepeat(_ job: Job, through forwarder: any RequestForwarder) async throws(ClusterError)
         -> [UInt8]
     {
-        guard job.rules.allowsStale, let query = job.responder.preparedQuery(in: job.packet) else {
+        guard job.rules.allowsStale, let (query, name, isFar) = job.responder.preparedQuery(in: job.packet) else {
             return try await self.forward(job, through: forwarder)
         }
+        if !isFar { return try await self.answer(query: name, job, through: forwarder) }
         let (question, asked): (DNSQuestion, Instant) = (query.questions[0], SystemClock.now())
         let answer: [UInt8]
         do throws(ClusterError) {
@@ -269,6 +270,39 @@ extension DNSServer {
             self.lastQueries.keep(answer, to: question, for: job.asker.caller, asked: asked)
         }
         return answer
+    }
+
+    /// A server executes the query. Without a leader this agent does, because only it knows the state of its own instances.
+    private func answer(query name: String, _ job: Job, through forwarder: any RequestForwarder)
+        async throws(ClusterError) -> [UInt8]
+    {
+        if let found = await self.localQuery(name, job), !found.view.knownLeader,
+            let draft = self.draft(of: found, name, job), !draft.hasFollowed
+        {
+            return await self.complete(draft, job)
+        }
+        do throws(ClusterError) {
+            return try await self.forward(job, through: forwarder)
+        } catch {
+            guard let found = await self.localQuery(name, job), let draft = self.draft(of: found, name, job) else {
+                throw error
+            }
+            return await self.complete(draft, job)
+        }
+    }
+
+    private func localQuery(_ name: String, _ job: Job) async -> LocalQuery? {
+        await LocalQuery(
+            named: name, for: job.asker.caller, at: self.cluster, oldest: job.rules.maximumStaleness,
+            now: UInt64(self.wallTime()), timeout: self.listener.viewTimeout, ownRows: self.ownRows)
+    }
+
+    /// Nil if the rows of another place are missing.
+    private func draft(of found: LocalQuery, _ name: String, _ job: Job) -> DNSDraft? {
+        var job: Job = job
+        job.asker.local = (name, found)
+        guard case .draft(let draft) = self.begin(job, found.view) else { return nil }
+        return draft.response.responseCode == .serverFailure ? nil : draft
     }
 
     private func knows(place: String) -> Bool {

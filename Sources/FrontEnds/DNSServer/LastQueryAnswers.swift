@@ -3,8 +3,8 @@ import DNSCodec
 import Synchronization
 import Units
 
-/// A client agent's last answers for prepared queries. Only servers can execute a query, so these stand in for a view while
-/// none responds. They are kept however rarely they are used, until they fill the limit.
+/// A client agent's last answers for the prepared queries of other datacenters. No view has those, so these stand in while
+/// no server responds. They are kept however rarely they are used, until they fill the limit.
 final class LastQueryAnswers: Sendable {
     private struct Key: Hashable, Sendable {
         let question: DNSQuestion

@@ -19,7 +19,7 @@ extension ResponderWork {
     }
 
     private mutating func failOver(_ name: String, timeToLive: UInt32) {
-        guard let found = self.asker.far?.failovers[name] else {
+        guard let found = self.asker.far?.failovers[name] ?? self.asker.local?.found.failover else {
             guard self.asker.server != nil, let (query, caller) = self.query(named: name) else {
                 return self.concludeUnknown()
             }
@@ -35,6 +35,9 @@ extension ResponderWork {
 
     /// The query, and the caller whose rights count for it. Nil also if its template can't be filled in.
     private func query(named name: String) -> (PreparedQuery, Caller)? {
+        if let local = self.asker.local, local.name == name {
+            return local.found.query.map { ($0, local.found.caller) }
+        }
         guard let stored = try? self.registry.preparedQuery(named: name) else { return nil }
         let query = self.asker.server.map { stored.opened($0.tokenSecrets) } ?? stored
         return (query, (query.token.isEmpty ? nil : self.asker.callers?.known(query.token)) ?? self.asker.caller)

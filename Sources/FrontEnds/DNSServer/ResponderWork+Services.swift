@@ -117,6 +117,8 @@ extension ResponderWork {
     }
 
     private func cached(_ kind: AnswerCache.Key.Kind, make: (ResponderWork) -> PreparedAnswer) -> PreparedAnswer {
+        // The cache would miss a change of the query, which is not among the rows.
+        if self.asker.local != nil { return make(self) }
         var key = AnswerCache.Key(kind: kind, domain: self.domain)
         (key.datacenter, key.isTranslated) = (self.place?.name, self.translates)
         let prepared: PreparedAnswer = self.cache.answer(key, for: self.asker, in: self.registry) {

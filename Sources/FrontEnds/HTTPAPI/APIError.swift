@@ -43,7 +43,7 @@ public struct APIError: Error, Sendable, Equatable {
         return error
     }
 
-    var response: APIResponse {
+    public var response: APIResponse {
         var response = APIResponse.text(self.status, self.text)
         if let retryAfter = self.retryAfter { response.headers.append(("Retry-After", String(retryAfter))) }
         response.closes = self.closes

@@ -58,6 +58,21 @@ enum QueryHandlers {
         }
     }
 
+    /// For `?stale` and `?cached`. While no server responds, a client agent executes the query from its views.
+    static func executeAtAgent(
+        _ api: HTTPAPI, _ request: APIRequest, _ link: any RequestForwarder, _ ask: @Sendable () async -> APIResponse
+    ) async
+        -> APIResponse?
+    {
+        guard case .execution(let name) = self.target(of: request), !name.isEmpty,
+            let execution = try? QueryExecution(api, request)
+        else { return nil }
+        if let found = await execution.findHere(name), link.isAway { return execution.run(found) }
+        let response: APIResponse = await ask()
+        guard response.status >= 500, let found = await execution.findHere(name) else { return response }
+        return execution.run(found)
+    }
+
     static func update(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         guard case .query(let id) = self.target(of: request) else { return self.readOnly(request) }
         var query = PreparedQuery()
@@ -187,10 +202,19 @@ extension APIError {
 /// Executes a query with the options of a request, using a single state.
 private struct QueryExecution {
     private let api: HTTPAPI
-    private let request: APIRequest
+    private var request: APIRequest
     private let options: ReadOptions
     /// 0 or less for no limit.
     private let limit: Int
+
+    private var connect: Bool {
+        get throws(APIError) {
+            // An empty value counts as missing.
+            let text: String = self.request.query["connect"]
+            if let connect = text.isEmpty ? false : goBool(text) { return connect }
+            throw APIError(500, "Error parsing 'connect' value: strconv.ParseBool: parsing \"\(text)\": invalid syntax")
+        }
+    }
 
     init(_ api: HTTPAPI, _ request: APIRequest) throws(APIError) {
         self.api = api
@@ -205,26 +229,49 @@ private struct QueryExecution {
 
     /// Executes the query. This never waits for a change.
     func run(_ name: String) async throws(APIError) -> APIResponse {
-        // An empty value counts as missing.
-        let text = self.request.query["connect"]
-        guard let connect = text.isEmpty ? false : goBool(text) else {
-            throw APIError(500, "Error parsing 'connect' value: strconv.ParseBool: parsing \"\(text)\": invalid syntax")
-        }
+        let connect: Bool = try self.connect
         let view = try await self.api.view(self.options.consistency)
         let query = try self.query(name, view.registry)
         let caller = try await self.api.caller(of: query, self.request)
-        let found: Prefiltered<[ServiceHealth]> =
-            query.service.peer.isEmpty
-            ? view.registry.instances(for: query.service, connect: connect, seenBy: caller)
-            : Prefiltered([], isReduced: false)
-        var instances = found.value
+        let found: Prefiltered<[ServiceHealth]> = self.instances(of: query, in: view, for: caller)
         var failover: QueryFailover?
-        if instances.isEmpty {
+        if found.value.isEmpty {
             failover = await QueryFailover(
                 query.service, connect: connect, for: caller, at: try self.api.server,
                 self.request.query.has("cached") ? .stale : self.options.consistency, oldest: self.request.greatestAge)
-            instances = failover?.instances ?? []
         }
+        return self.result(of: query, found, failover, in: view, for: caller)
+    }
+
+    /// Nil if this agent's views can't tell the result, or are too old for the client.
+    func findHere(_ name: String) async -> LocalQuery? {
+        guard let connect = try? self.connect else { return nil }
+        return await LocalQuery(
+            named: name, connect: connect, for: self.request.caller, at: self.api.cluster,
+            oldest: self.request.greatestAge.map { max($0, self.request.greatestAgeAfterError ?? .zero) },
+            now: UInt64(clamping: HTTPDate.now), timeout: self.api.settings.readTimeout)
+    }
+
+    func run(_ local: LocalQuery) -> APIResponse {
+        guard let query = local.query else { return APIError.queryNotFound.response }
+        var here: QueryExecution = self
+        here.request.source = .view(.preparedQueries, isCacheHit: true)
+        let found: Prefiltered<[ServiceHealth]> = self.instances(of: query, in: local.view, for: local.caller)
+        return here.result(of: query, found, local.failover, in: local.view, for: local.caller)
+    }
+
+    private func instances(of query: PreparedQuery, in view: ReadView, for caller: Caller) -> Prefiltered<
+        [ServiceHealth]
+    > {
+        guard query.service.peer.isEmpty else { return Prefiltered([], isReduced: false) }
+        return view.registry.instances(for: query.service, connect: (try? self.connect) == true, seenBy: caller)
+    }
+
+    private func result(
+        of query: PreparedQuery, _ found: Prefiltered<[ServiceHealth]>, _ failover: QueryFailover?, in view: ReadView,
+        for caller: Caller
+    ) -> APIResponse {
+        var instances: [ServiceHealth] = failover?.instances ?? found.value
         let peer: String = Place.peer(of: failover?.place) ?? ""
         if query.token.isEmpty, query.service.peer.isEmpty { self.request.note(instancesOf: query.service.name) }
         if query.token.isEmpty, !peer.isEmpty { for use in caller.importUses { self.request.note(use) } }
@@ -293,7 +340,9 @@ private struct QueryExecution {
         if let failover {
             mark.lastContact = max(mark.lastContact, failover.lastContact)
             mark.knownLeader = mark.knownLeader && failover.knownLeader
-            if mark.cache != nil { mark.cache = .init(isHit: true, age: failover.lastContact) }
+            var age: Nanoseconds = failover.lastContact
+            if case .view = self.request.source { age = mark.lastContact }
+            if mark.cache != nil { mark.cache = .init(isHit: true, age: age) }
         }
         return .json(self.request, mark: mark, capacity: capacity) { writer in
             writer.object { writer in

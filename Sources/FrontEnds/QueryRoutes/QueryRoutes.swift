@@ -11,7 +11,7 @@ public enum QueryRoutes {
         Route(.post, "/v1/query", QueryHandlers.create, of: .query, needs: .byContent),
         Route(
             .get, "/v1/query/*", QueryHandlers.read, of: .query, selects: ["connect", "limit"], needs: .byContent,
-            traits: [.needsClientAddress, .keepsLastResult]),
+            traits: [.needsClientAddress, .keepsLastResult], atAgent: QueryHandlers.executeAtAgent),
         Route(
             .put, "/v1/query/*", QueryHandlers.update, of: .query, takes: .ifIndex, needs: .byContent,
             traits: .needsClientAddress),

@@ -99,6 +99,18 @@ extension Registry {
         return part
     }
 
+    /// Makes a topic's rows in another form. The mark changes with all that they depend on beside the topic.
+    public typealias ShownRows = (mark: UInt64, part: @Sendable () -> RegistryPart)
+
+    /// The part for the documents of one kind, each in another form. Nil leaves a document out.
+    public func part(ofDocuments kind: String, shownAs show: (Document) -> Document?) -> RegistryPart {
+        var shown: Registry = .init()
+        (shown.appliedIndex, shown.tableIndexes) = (self.appliedIndex, self.tableIndexes)
+        shown.documentIndexes = self.documentIndexes
+        for document in self.documents(kind).value.compactMap(show) { shown.loadDocument(document) }
+        return shown.part(.documents(kind))
+    }
+
     /// While this value is unchanged, the topic's part is unchanged, too, except for indexes that its queries don't show.
     public func mark(of topic: ViewTopic) -> [UInt128] {
         let indexes = self.tableIndexes

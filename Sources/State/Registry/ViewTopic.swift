@@ -28,6 +28,9 @@ public enum ViewTopic: Sendable, Hashable {
 
     static let gatewayKind: String = "terminating-gateway"
 
+    /// Servers send these without their secrets, so that an agent can execute them in an outage.
+    public static let preparedQueries: ViewTopic = .documents("prepared-query")
+
     public static func meshService(named name: String) -> ViewTopic { .meshService(foldedKey(name)) }
     public static func service(named name: String) -> ViewTopic { .service(foldedKey(name)) }
     public static func node(named name: String) -> ViewTopic { .node(foldedKey(name)) }

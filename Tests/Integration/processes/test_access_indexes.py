@@ -1,10 +1,10 @@
-# takes: 30 s
+# takes: 50 s
 """Readers at a client agent miss no change of their rights, and keep their prepared queries in an outage."""
 
 import concurrent.futures
 
 import pytest
-from harness import PRODUCTION, eventually
+from harness import PRODUCTION, eventually, stays
 
 SETTING = PRODUCTION.sized(servers=1, agents=1)
 NODES = 'node_prefix "" { policy = "read" }\n'
@@ -47,38 +47,72 @@ def test_id_and_name_of_a_policy_must_agree(cluster):
     assert "renamed" in agent.serai("acl", "policy", "update", "-id", one, "-name=renamed").stdout
 
 
-def test_the_last_result_of_a_query_outlasts_the_servers(cluster):
+def test_a_query_outlasts_the_servers_as_its_service_does(cluster):
     agent, server = cluster.agent(), cluster.any_server()
-    cluster.expect("server")
-    reader, other = (cluster.token(f'{NODES}service "{name}" {{ policy = "read" }}') for name in ("shop", "other"))
+    cluster.expect("server|could not leave the cluster")
+    reader, other, lent, ended = (
+        cluster.token(f'{NODES}service "{name}" {{ policy = "read" }}') for name in ("shop", "other", "shop", "shop")
+    )
     register(agent, "shop")
-    ids = {
-        name: agent.post("/v1/query", {"Name": name, "Service": {"Service": "shop"}})["ID"] for name in ("shop", "gone")
+    check = {"CheckID": "up", "TTL": "1h", "Status": "passing"}
+    own = {"Name": "shop", "Address": "192.0.2.2", "Port": 81, "Check": check}
+    owner = cluster.token('service "shop" { policy = "write" }')
+    agent.put("/v1/agent/service/register", own, token=owner)
+    queries = {
+        "shop": {},
+        "gone": {},
+        "old": {"Service": {"Service": "shop", "Tags": ["old"]}},
+        "lent": {"Token": lent.secret},
+        "ended": {"Token": ended.secret},
     }
-    for name in ids:
-        eventually(lambda name=name: agent.dig(f"{name}.query.consul"))
-        assert agent.get(f"/v1/query/{name}/execute?cached", token=reader)["Nodes"]
+    ids = {
+        name: agent.post("/v1/query", {"Name": name, "Service": {"Service": "shop"}, **more})["ID"]
+        for name, more in queries.items()
+    }
+    both = ["192.0.2.1", "192.0.2.2"]
+    for name in ("shop.service", "shop.query", "gone.query"):
+        eventually(lambda name=name: agent.dig(f"{name}.consul"), both.__eq__)
+    assert agent.get("/v1/query/ended/execute?cached", token=other)["Nodes"]
     agent.delete(f"/v1/query/{ids['gone']}")
-    assert not agent.dig("gone.query.consul")
-    assert agent.ask("/v1/query/gone/execute?cached", token=reader).status == 404
+    agent.delete(f"/v1/acl/token/{ended.accessor}")
     assert agent.get("/v1/health/service/shop?cached", token=reader)
     assert agent.get("/v1/health/service/shop?cached", token=other) == []
+    # A server holds changes of a view back for at most 250 ms.
+    stays(lambda: not agent.dig("gone.query.consul"), seconds=2)
+
+    def count(name, token):
+        return len(agent.get(f"/v1/query/{name}/execute?cached", token=token)["Nodes"])
+
+    def expect(addresses):
+        for name in ("shop.service", "SHOP.query", "lent.query"):
+            eventually(lambda name=name: agent.dig(f"{name}.consul"), addresses.__eq__)
+            assert len(agent.dig(f"{name}.consul", "SRV")) == len(addresses)
+        assert agent.dig("old.query.consul") == ["192.0.2.1"]
+        assert not agent.dig("gone.query.consul")
+        assert not agent.dig("ended.query.consul")
+        known = len(agent.get("/v1/health/service/shop?cached&passing", token=reader))
+        assert [count("shop", reader), count("shop", other), count("lent", other)] == [known, 0, known]
+        assert agent.ask("/v1/query/gone/execute?stale", token=reader).status == 404
+
     server.kill()
     try:
-        eventually(lambda: agent.dig("SHOP.query.consul"), ["192.0.2.1"].__eq__)
-        assert not agent.dig("gone.query.consul")
-        repeated = agent.ask(EXECUTE, token=reader)
-        assert repeated.json()["Nodes"] and repeated.headers["x-consul-knownleader"] == "false"
+        expect(both)
+        agent.put("/v1/agent/check/fail/up", token=owner)
+        expect(["192.0.2.1"])
+        agent.stop()
+        agent.start(wait=False)
+        eventually(lambda: agent.ask("/v1/health/service/shop?cached", token=reader).ok)
+        expect(["192.0.2.1"])
+        assert agent.ask(EXECUTE, token=reader).headers["x-consul-knownleader"] == "false"
         lenient = {"Cache-Control": "max-age=0, stale-if-error=600"}
         for path in (EXECUTE, "/v1/health/service/shop?cached"):
             assert agent.ask(path, token=reader, headers=lenient).headers["x-cache"] == "HIT"
         with concurrent.futures.ThreadPoolExecutor() as pool:
             refused = [
-                pool.submit(agent.ask, EXECUTE, token=other),
+                pool.submit(agent.ask, "/v1/query/ended/execute?cached", token=other),
                 pool.submit(agent.ask, EXECUTE, token=reader, headers={"Cache-Control": "max-age=0"}),
                 pool.submit(agent.ask, "/v1/query/shop/execute", token=reader),
-                pool.submit(agent.ask, "/v1/query/gone/execute?cached", token=reader),
             ]
-            assert [one.result().status for one in refused] == [500] * 4
+            assert [one.result().status for one in refused] == [500] * 3
     finally:
         server.start()

@@ -34,22 +34,23 @@ public struct QueryFailover: Sendable {
     ///   - connect: true if the client calls the instances as members of our mesh. It gets none of a peer.
     ///   - consistency: with `.consistent`, the last rows of a datacenter don't count.
     ///   - oldest: the greatest age of the last rows. Nil for any.
+    ///   - patience: how long to wait for the first rows of each place.
     public init(
-        _ service: PreparedQuery.Service, connect: Bool = false, for caller: Caller, at server: any ServerAPI,
-        _ consistency: Consistency, oldest: Nanoseconds?
+        _ service: PreparedQuery.Service, connect: Bool = false, for caller: Caller, at node: any NodeAPI,
+        _ consistency: Consistency, oldest: Nanoseconds?, patience: Nanoseconds = .seconds(2)
     ) async {
         let topic: ViewTopic =
             connect || service.connect ? .meshService(named: service.name) : .service(named: service.name)
         let own: String? = service.place
-        var places: [String] = service.failover.places(among: server.otherDatacenters).filter { $0 != own }
+        var places: [String] = service.failover.places(among: node.otherDatacenters).filter { $0 != own }
         if let own { places.insert(own, at: 0) }
         var silent: [(place: String, last: ReadView?)] = []
         for place in places {
             var rows: Rows = .noPeering
             if Place.peer(of: place) != nil {
-                if !connect { rows = await Self.imported(topic.at(place), at: server, oldest: oldest) }
+                if !connect { rows = await Self.imported(topic.at(place), at: node, oldest: oldest, patience) }
             } else if caller.at(place).permits(.read(.service, service.name)) {
-                rows = await Self.linked(topic, in: place, at: server, consistency, oldest: oldest)
+                rows = await Self.linked(topic, in: place, at: node, consistency, oldest: oldest, patience)
             } else {
                 // A template can name any service. Only those that the caller may read get a view.
                 (self.place, self.attempts) = (place, self.attempts + 1)
@@ -72,9 +73,11 @@ public struct QueryFailover: Sendable {
         }
     }
 
-    private static func imported(_ topic: ViewTopic, at server: any ServerAPI, oldest: Nanoseconds?) async -> Rows {
+    private static func imported(
+        _ topic: ViewTopic, at node: any NodeAPI, oldest: Nanoseconds?, _ patience: Nanoseconds
+    ) async -> Rows {
         do throws(ClusterError) {
-            let view: ReadView = try await server.view(of: topic, timeout: .seconds(2)).view
+            let view: ReadView = try await node.view(of: topic, timeout: patience).view
             return view.knownLeader ? .current(view) : .silent(view.isSilent(beyond: oldest) ? nil : view)
         } catch {
             return error.isNoPath ? .noPeering : .silent(nil)
@@ -82,19 +85,21 @@ public struct QueryFailover: Sendable {
     }
 
     private static func linked(
-        _ topic: ViewTopic, in datacenter: String, at server: any ServerAPI, _ consistency: Consistency,
-        oldest: Nanoseconds?
+        _ topic: ViewTopic, in datacenter: String, at node: any NodeAPI, _ consistency: Consistency,
+        oldest: Nanoseconds?, _ patience: Nanoseconds
     ) async -> Rows {
         var (last, hasContact): (ReadView?, Bool) = (nil, false)
         do throws(ClusterError) {
-            last = try await server.view(of: topic.at(datacenter), timeout: .seconds(2)).view
+            last = try await node.view(of: topic.at(datacenter), timeout: patience).view
             hasContact = last?.knownLeader ?? false
         } catch {
             hasContact = error == .tooManyViews
         }
         if consistency == .consistent || last?.lastContact ?? .zero > oldest ?? Nanoseconds(.max) { last = nil }
         if hasContact, consistency == .stale, let last { return .current(last) }
-        if hasContact, let view = try? await server.catalog(of: datacenter).confirmedView(of: topic) {
+        if hasContact, case .here(let server) = node.answerer,
+            let view = try? await server.catalog(of: datacenter).confirmedView(of: topic)
+        {
             return .current(view)
         }
         return .silent(last)

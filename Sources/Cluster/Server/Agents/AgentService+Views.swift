@@ -1,4 +1,5 @@
 import AccessPolicy
+import Authentication
 import Certificates
 import ClusterAPI
 import FoundationEssentials
@@ -106,6 +107,12 @@ extension AgentService {
         return nil
     }
 
+    private func version(of topic: ViewTopic, in registry: Registry) async -> ViewCache.Version {
+        let server: Server? = topic == .preparedQueries ? self.ports as? Server : nil
+        let shown: Registry.ShownRows? = server.map { registry.queriesForAgents($0.tokenSecrets, try? $0.callers()) }
+        return await self.ports.viewCache.version(of: topic, in: registry, shown: shown)
+    }
+
     /// Confirms the views for which `look` would find no change at once. The agent asks about each of the others, so all waiting
     /// and refusing is left to those requests.
     private func compare(_ request: PeerViewRequest) async -> PeerResponse {
@@ -122,7 +129,7 @@ extension AgentService {
             else {
                 continue
             }
-            let version: ViewCache.Version = await self.ports.viewCache.version(of: topic, in: registry)
+            let version: ViewCache.Version = await self.version(of: topic, in: registry)
             if version.part.index == hash.index || topic.hasSharedIndex, version.digest == Array(hash.digest) {
                 response.view.unchanged.append(UInt32(place))
             }
@@ -199,7 +206,7 @@ extension AgentService {
             view = try await self.router.view(.default, timeout: Self.readTime)
         }
         let isOtherHistory: Bool = view.registry.appliedIndex.rawValue < request.applied
-        let version: ViewCache.Version = await cache.version(of: topic, in: view.registry)
+        let version: ViewCache.Version = await self.version(of: topic, in: view.registry)
         let isOver: Bool = deadline <= now
         let hasNewIndex: Bool = version.part.index != request.index && (isOver || !topic.hasSharedIndex)
         let hasChanged: Bool = isOtherHistory || version.digest != digest || hasNewIndex

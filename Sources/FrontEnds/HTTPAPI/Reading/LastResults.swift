@@ -24,13 +24,20 @@ extension HTTPAPI {
     func forwardOrRepeat(_ request: APIRequest) async throws(APIError) -> APIResponse {
         let link: any RequestForwarder = try self.serverLink
         guard let caller = try? await self.identify(request) else { return try await self.forward(request, by: link) }
+        let ask: @Sendable () async -> APIResponse = {
+            do throws(APIError) { return try await self.forward(request, by: link) } catch { return error.response }
+        }
+        if self.isThisDatacenter(request.query["dc"]), let handler = request.route?.atAgent {
+            var identified: APIRequest = request
+            identified.caller = caller
+            if let response = await handler(self, identified, link, ask) { return response }
+        }
         let ignored: [String] = ["token", "cached", "stale", "max_stale"]
         let target: String = try request.asking(with: request.query.parameters.filter { !ignored.contains($0.name) })
             .target
         let (key, asked): ([UInt8], Instant) = (Array("\(caller.accessor) \(target)".utf8), self.surroundings.now())
         if link.isAway, let last = self.lastResult(key, for: caller, request) { return last }
-        let response: APIResponse
-        do throws(APIError) { response = try await self.forward(request, by: link) } catch { response = error.response }
+        let response: APIResponse = await ask()
         if response.status >= 500 {
             // A failure of a server that responds may mean that the link to the other datacenter has ended.
             guard link.isAway || self.isThisDatacenter(request.query["dc"]) else { return response }

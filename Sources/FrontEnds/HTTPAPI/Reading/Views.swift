@@ -73,7 +73,7 @@ extension APIRequest {
     }
 
     /// The maximum age that the client accepts if no server answers (`stale-if-error`, RFC 5861).
-    var greatestAgeAfterError: Nanoseconds? {
+    public var greatestAgeAfterError: Nanoseconds? {
         guard self.query.has("cached") else { return nil }
         let name: String = "stale-if-error="
         for part in self.cacheControl.split(separator: ",") {

@@ -13,6 +13,9 @@ public final class Route: Sendable {
     /// The fast path without a task. It runs on the event loop and calls `reply` once on that loop.
     public typealias LoopHandler =
         @Sendable (HTTPAPI, APIRequest, any EventLoop, @escaping LoopReply) throws(APIError) -> Void
+    /// Runs at a client agent, and gets the function that asks a server. Nil leaves the request to `keepsLastResult`.
+    public typealias AgentHandler =
+        @Sendable (HTTPAPI, APIRequest, any RequestForwarder, @Sendable () async -> APIResponse) async -> APIResponse?
     public typealias LoopReply = @Sendable (APIResponse) -> Void
 
     /// What a route is about.
@@ -115,6 +118,7 @@ public final class Route: Sendable {
     let traits: Traits
     let view: (@Sendable (APIRequest) -> ViewTopic?)?
     let onLoop: LoopHandler?
+    let atAgent: AgentHandler?
     /// The counters of its requests. They are named after the first word of the pattern.
     let counters: RequestCounters.Part
     /// True if another datacenter may ask it.
@@ -135,7 +139,7 @@ public final class Route: Sendable {
         takes: Conditions = [], selects: [String] = [], needs: RouteNeed, lists: ListedRights? = nil,
         answeredBy: Answerer = .servers, body: Body = .other,
         audit: Audit? = nil, retry: ForwardRetry? = nil, stream: ListKind? = nil, traits: Traits = [],
-        view: (@Sendable (APIRequest) -> ViewTopic?)? = nil, onLoop: LoopHandler? = nil
+        view: (@Sendable (APIRequest) -> ViewTopic?)? = nil, onLoop: LoopHandler? = nil, atAgent: AgentHandler? = nil
     ) {
         self.method = method
         self.pattern = pattern
@@ -153,6 +157,7 @@ public final class Route: Sendable {
         self.traits = traits
         self.view = view
         self.onLoop = onLoop
+        self.atAgent = atAgent
         let isForNodes: Bool =
             if case .agents = needs { true } else { NodePath.all.contains { "\($0)" == "\(pattern)" } }
         // Nodes of other versions may send more than this one reads.
