@@ -17,7 +17,7 @@ struct ErasureHandler: Sendable {
     static let question: String = "erasure"
     private static let waitingTime: Nanoseconds = .seconds(4)
 
-    /// The response is `false` if no record has matched. With `?confirm`, it only waits again for the earlier orders.
+    /// The response is `false` if the records have never changed. With `?confirm`, it only waits again for the earlier orders.
     func erase(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         try Planning.refuseOthers(than: ["of", "key", "confirm"], request)
         let selectors: [RecordSelector] = try Planning.selectors("of", request, areNeeded: true)
@@ -30,8 +30,8 @@ struct ErasureHandler: Sendable {
         (query.selectors, query.limit, query.bytesMax) = (selectors, 1000, 4 << 20)
         _ = try await api.view(.default)
         let found: VersionList = try await JournalReading.versions(query, api, request)
-        // Other servers may have more.
-        let hasMatched: Bool = !found.changes.isEmpty || [.unseen, .off].contains(found.loss?.cause)
+        // The log, the snapshots and other servers may have what this journal lacks.
+        let hasMatched: Bool = !found.changes.isEmpty || found.loss != nil
         if !request.query.has("confirm") {
             let order: Document = Erasure(selectors).document(id: randomUUID(api.surroundings))
             _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
@@ -40,6 +40,10 @@ struct ErasureHandler: Sendable {
         }
         let servers: [(name: String, progress: ErasureProgress?)] = try await self.progressOfAll(api, request)
         var warnings: [String] = Self.warnings(servers) + self.backups(with: found)
+        if found.changes.isEmpty, hasMatched {
+            warnings.append(
+                "the journal does not reach back to a change of these records: check that the names are right")
+        }
         if !api.cluster.otherDatacenters.isEmpty,
             selectors.contains(where: { [.config, .policy, .role].contains($0.kind) })
         {

@@ -80,6 +80,20 @@ def test_a_value_in_the_result_of_a_transaction_is_reported_and_goes_with_it(fol
         eventually(lambda: files_with(server, SECRET), lambda found: not found)
 
 
+def test_a_value_that_the_journal_has_lost_is_erased(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 1), {"journal_value_bytes": 1 << 20}) as cluster:
+        agent, server = cluster.agent(), cluster.servers[0]
+        assert agent.serai("kv", "history", "-erase", "pasword", check=False).returncode == 1
+        agent.put("/v1/kv/password", SECRET)
+        agent.put("/v1/kv/password", "new")
+        dice = random.Random(1)
+        for number in range(60):
+            agent.put(f"/v1/kv/other/{number % 2}", dice.randbytes(50_000))
+        assert not history(agent, "key:password")["Changes"] and files_with(server, SECRET)
+        assert "check that the names are right" in agent.serai("kv", "history", "-erase", "password").stderr
+        assert files_with(server, SECRET) == []
+
+
 def test_the_command_names_the_backups_that_have_it(folder):
     store = folder / "store"
     with Cluster(folder, OPEN, backups.into(store, retain=100)) as cluster:

@@ -91,8 +91,7 @@ struct HistoryOptions: ParsableArguments {
         }
         guard hasMatched else {
             throw CommandFailure(
-                "Error! The journal has no old values of \(names). For all keys with a prefix, use kv history -recurse. "
-                    + "Values that are older than the journal are now gone from the Raft log and the snapshots")
+                "Error! The journal has no old values of \(names). For all keys with a prefix, use kv history -recurse")
         }
         api.showDone(
             "Erased the old values of \(names). The present values stay. Backups that you have saved are unchanged.")
