@@ -482,7 +482,7 @@ let modules: [Module] = [
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "ConsulGossip",
             "ConsulTakeover", "ConsulImport", "Migration", "Statsd", "Files", "Sockets", "APIModel", "RestorePreview",
             "Allocator", "Fairness", "Federation", "Peering", "KubeClient", "KubeMapping", "KubeNode", "Forwarding",
-            "Undo",
+            "Undo", "RaftRecovery",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),

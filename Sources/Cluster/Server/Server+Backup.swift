@@ -126,8 +126,9 @@ extension Server {
         rmdir(directory)
     }
 
-    /// Removes the files of interrupted backups. An operator's own `backup-daily` stays.
+    /// Removes the files of interrupted backups and snapshots. An operator's own `backup-daily` stays.
     static func removeLeftovers(in dataDirectory: String) {
+        unlink("\(ServerFiles.logDirectory(dataDirectory))/snapshots/writing.tmp")
         for name in (try? PosixFileSystem().list(dataDirectory)) ?? []
         where name.hasPrefix("backup-") && name.count > 19 && UInt64(name.dropFirst(7)) != nil {
             Self.removeDirectory("\(dataDirectory)/\(name)")

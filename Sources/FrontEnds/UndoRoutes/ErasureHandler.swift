@@ -28,17 +28,26 @@ struct ErasureHandler: Sendable {
         }
         var query = VersionQuery()
         (query.selectors, query.limit, query.bytesMax) = (selectors, 1000, 4 << 20)
-        _ = try await api.view(.default)
+        let history: UInt64 = try await api.view(.default).registry.restoreIndex
         let found: VersionList = try await JournalReading.versions(query, api, request)
         // The log, the snapshots and other servers may have what this journal lacks.
         let hasMatched: Bool = !found.changes.isEmpty || found.loss != nil
+        var written: String?
         if !request.query.has("confirm") {
-            let order: Document = Erasure(selectors).document(id: randomUUID(api.surroundings))
+            let cluster: String? = (self.snapshot as? any ErasureSource)?.clusterID
+            let order: Document = Erasure(selectors).document(id: randomUUID(api.surroundings), cluster: cluster)
             _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
                 try await documents.put(order, newestKept: UInt32(Erasure.kept))
             }
+            written = order.name
         }
         let servers: [(name: String, progress: ErasureProgress?)] = try await self.progressOfAll(api, request)
+        // A restore carries over only the orders from before its beginning.
+        if let written, let now = try api.server.currentView?.registry, now.restoreIndex != history,
+            now.document(Erasure.kind, namedExactly: written).value == nil
+        {
+            throw APIError(409, "a restore has replaced the state meanwhile: repeat the erasure")
+        }
         var warnings: [String] = Self.warnings(servers) + self.backups(with: found)
         if found.changes.isEmpty, hasMatched {
             warnings.append(
@@ -100,7 +109,7 @@ struct ErasureHandler: Sendable {
             }
             if !progress.Kept.isEmpty {
                 warnings.append(
-                    "a repair has set logs aside on \(name), which may have the values: \(progress.Kept.joined(separator: ", "))"
+                    "these packed logs on \(name) may still have the values: \(progress.Kept.joined(separator: ", "))"
                 )
             }
         }

@@ -25,28 +25,51 @@ public struct Erasure: Sendable {
         }
     }
 
-    public func document(id: String) -> Document {
+    /// - Parameter cluster: the id of the cluster. With it, the order outlasts a restore and a recovery.
+    public func document(id: String, cluster: String? = nil) -> Document {
         let lines: [String] = self.selectors.map {
             "\($0.kind.rawValue) \($0.isPrefix ? "prefix" : "exact") \(Base64.encode($0.name.bytes))\n"
         }
-        return Document(kind: Self.kind, name: id, body: Array(lines.joined().utf8))
+        return Document(kind: Self.kind, name: id, body: Array(lines.joined().utf8) + (cluster.map(Self.mark) ?? []))
     }
+
+    /// The last line of a body. Older versions skip it.
+    private static func mark(of cluster: String) -> [UInt8] { Array("cluster \(cluster)\n".utf8) }
 }
 
 extension Erasure {
-    /// The index of the last order. Nil if there is none but those that a restore has brought.
-    public static func last(in state: Registry) -> UInt64? {
-        let index: UInt64 = state.documentIndex(Self.kind)
-        return index > state.restoreIndex ? index : nil
+    /// The orders that were given to this cluster. A restore by an older version may have brought others.
+    private static func orders(in state: Registry, ofCluster cluster: String) -> [Document] {
+        let mark: [UInt8] = Self.mark(of: cluster)
+        return state.documents(Self.kind).value.filter {
+            $0.modifyIndex > state.restoreIndex || $0.body.suffix(mark.count).elementsEqual(mark)
+        }
+    }
+
+    /// The index of the last order. Nil if there is none.
+    public static func last(in state: Registry, ofCluster cluster: String) -> UInt64? {
+        Self.orders(in: state, ofCluster: cluster).map(\.modifyIndex).max()
     }
 
     /// The orders after an index, as one. Nil if the state may have dropped some of them.
-    public init?(after index: UInt64, in state: Registry) {
-        let orders: [Document] = state.documents(Self.kind).value.filter {
-            $0.modifyIndex > max(index, state.restoreIndex)
+    /// - Parameter former: another state. The orders that it has are left out, because its values are newer than those.
+    public init?(after index: UInt64, in state: Registry, ofCluster cluster: String, unknownTo former: Registry? = nil)
+    {
+        let orders: [Document] = Self.orders(in: state, ofCluster: cluster).filter {
+            $0.modifyIndex > index && former?.document(Self.kind, namedExactly: $0.name).value == nil
         }
         guard orders.count < Self.kept else { return nil }
         self.init(orders.compactMap { Erasure($0) }.flatMap(\.selectors))
+    }
+
+    /// Gives a backup the cluster's orders instead of its own, for the servers that have not carried them out yet.
+    public static func carry(from present: Registry, ofCluster cluster: String, into backup: inout Registry) {
+        let orders: [Document] = Self.orders(in: present, ofCluster: cluster).map { order in
+            var marked: Document = order
+            marked.body = Erasure(order)?.document(id: order.name, cluster: cluster).body ?? order.body
+            return marked
+        }
+        backup.replaceDocuments(of: Self.kind, by: orders)
     }
 
     /// True while the state keeps an old value of a chosen key, for the repetition of a transaction that has read it.
@@ -57,7 +80,13 @@ extension Erasure {
     /// Makes a copy of an earlier state for a backup. Each chosen record gets its present value, or goes if it has none.
     /// - Returns: nil if the state has no old values of these records.
     public func applied(to former: Registry, present: Registry) throws -> Registry? {
-        var (clean, isChanged): (Registry, Bool) = (Registry(), false)
+        let (clean, isChanged): (Registry, Bool) = try self.cleaned(former, present: present)
+        return isChanged ? clean : nil
+    }
+
+    /// Like `applied`, but it always returns the copy, which has no results of requests.
+    public func cleaned(_ former: Registry, present: Registry) throws -> (state: Registry, isChanged: Bool) {
+        var (clean, isChanged): (Registry, Bool) = (Registry(), self.isHeldByResults(of: former))
         var (outdated, replacements): (Registry, [Document]) = (Registry(), [])
         for document in self.documents(in: former) {
             let now: Document? = present.document(document.kind, namedExactly: document.name).value
@@ -88,7 +117,7 @@ extension Erasure {
             }
         }
         for document in replacements { clean.load(document) }
-        return isChanged ? clean : nil
+        return (clean, isChanged)
     }
 
     private func documents(in state: Registry) -> [Document] {
@@ -106,7 +135,7 @@ public struct ErasureProgress: Sendable, Codable {
     public var IsDone: Bool
     /// Why the last attempt has failed.
     public var Problem: String?
-    /// The logs that a repair has set aside. They may have the only copy of some writes, so they stay.
+    /// The files into which an operator has packed former logs. They stay.
     public var Kept: [String] = []
 
     public init(isDone: Bool) { self.IsDone = isDone }
@@ -114,6 +143,8 @@ public struct ErasureProgress: Sendable, Codable {
 
 /// The part of a server that removes erased values from its files.
 public protocol ErasureSource: Sendable {
+    var clusterID: String { get }
+
     /// Returns early when the erasures in the present state are done.
     func erasureProgress(within time: Nanoseconds) async -> ErasureProgress
 }

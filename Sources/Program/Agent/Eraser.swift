@@ -1,6 +1,5 @@
 import ClusterAPI
 import Files
-import FoundationEssentials
 import Logging
 import NIOPosix
 import Registry
@@ -38,10 +37,18 @@ final class Eraser: Sendable {
         (self.server, self.dataDirectory, self.logger) = (server, dataDirectory, logger)
     }
 
-    /// If this file is lost, the work is only repeated.
-    private var record: String { "\(self.dataDirectory)/raft/erased-values" }
+    private var logFolder: String { "\(self.dataDirectory)/raft" }
+    private var formerLogs: FormerLogs {
+        FormerLogs(server: self.server, dataDirectory: self.dataDirectory, logger: self.logger)
+    }
 
-    private var lastOrder: UInt64? { self.server.currentView.flatMap { $0.reading { Erasure.last(in: $0) } } }
+    /// If this file is lost, the work is only repeated.
+    private var record: String { "\(self.logFolder)/\(FormerLogs.record)" }
+
+    private var lastOrder: UInt64? {
+        let cluster: String = self.server.clusterID
+        return self.server.currentView.flatMap { $0.reading { Erasure.last(in: $0, ofCluster: cluster) } }
+    }
 
     func run() async {
         let warnings = LogThrottle()
@@ -68,32 +75,36 @@ final class Eraser: Sendable {
     }
 
     private func erase(through order: UInt64) async throws {
-        let text: String? = try await Self.blocking { OpenFile.text(of: self.record) }
-        let done: UInt64 = text.flatMap { UInt64($0) } ?? 0
+        let done: UInt64 = try await Self.blocking { FormerLogs.lastOrder(doneIn: self.logFolder) }
         if done == order { return }
+        let since: UInt64 = done < order ? done : 0
         let present: Registry = try await self.server.view(.stale, timeout: .seconds(10)).registry
         let isHeld: Bool = try await Self.blocking {
-            Erasure(after: done < order ? done : 0, in: present)?.isHeldByResults(of: present) == true
+            Erasure(after: since, in: present, ofCluster: self.server.clusterID)?.isHeldByResults(of: present) == true
         }
         let known: State = self.state.withLock { $0 }
         if isHeld, known.isHeld, known.doneInLog == order { throw Self.heldByResult }
         // A follower that lacks the order when the leader's log loses it gets a snapshot, and drops all of its old values.
         try await Task.sleep(for: .milliseconds(300))
         if known.doneInLog != order || known.isHeld {
-            // The snapshots since the order have that result.
-            let last: LogIndex = known.isHeld ? present.appliedIndex : present.position(ofIndex: order)
+            // The snapshots since the order have that result. An index from before a restore tells no position in the log.
+            let last: LogIndex =
+                known.isHeld ? present.appliedIndex : present.position(ofIndex: max(order, present.restoreIndex))
             try await self.server.removeTracesFromLog(through: last)
             self.state.withLock { ($0.doneInLog, $0.isHeld) = (order, false) }
         }
         try await self.server.removeTracesFromJournal()
         try await Self.blocking { try self.removeCopies() }
+        var deleted: [String] = []
         for occasion in [FormerStates.Occasion.restore, .replacement] {
             var states = FormerStates(self.server, in: self.dataDirectory)
             states.occasion = occasion
-            for path in try await states.erase(after: done < order ? done : 0, in: present) {
-                self.logger.warning(
-                    "an earlier state is deleted, because it may have erased values", metadata: ["file": "\(path)"])
-            }
+            deleted += try await states.erase(after: since, in: present)
+        }
+        deleted += try await self.formerLogs.erase(after: since, through: order, in: present)
+        for path in deleted {
+            self.logger.warning(
+                "an earlier state is deleted, because it may have erased values", metadata: ["file": "\(path)"])
         }
         if isHeld {
             self.state.withLock { $0.isHeld = true }
@@ -105,27 +116,10 @@ final class Eraser: Sendable {
         self.logger.info("erased values are gone from the files of this server", metadata: ["index": "\(order)"])
     }
 
-    /// Removes the damaged files that were kept for a look, and the logs whose writes the cluster has.
+    /// Removes the damaged files that were kept for a look.
     private func removeCopies() throws {
-        var copies: [(folder: String, beginnings: [String])] = [
-            ("\(self.dataDirectory)/raft", ["raft.db.damaged"]), ("\(self.dataDirectory)/raft/snapshots", ["damaged."]),
-        ]
-        copies += try self.formerLogs().filter(\.isObsolete).map {
-            ($0.folder, ["raft.db", "journal.db", "snapshots"])
-        }
-        for (folder, beginnings) in copies {
-            for name in try Folder.names(in: folder) where beginnings.contains(where: { name.hasPrefix($0) }) {
-                try FileManager.default.removeItem(atPath: "\(folder)/\(name)")
-            }
-            try Folder.synchronize(folder)
-        }
-    }
-
-    private func formerLogs() throws -> [(folder: String, isObsolete: Bool)] {
-        try Folder.names(in: self.dataDirectory).filter { $0.hasPrefix("raft.left-") }.map { name in
-            let folder: String = "\(self.dataDirectory)/\(name)"
-            return (folder, FileManager.default.fileExists(atPath: "\(folder)/\(LeftCluster.completed)"))
-        }
+        try Folder.remove(["raft.db.damaged"], in: self.logFolder)
+        try Folder.remove(["damaged."], in: "\(self.logFolder)/snapshots")
     }
 
     func progress(within time: Nanoseconds) async -> ErasureProgress {
@@ -135,7 +129,7 @@ final class Eraser: Sendable {
         var progress = ErasureProgress(isDone: isDone())
         progress.Problem = self.state.withLock { $0.failure.flatMap { $0.order >= order ? $0.reason : nil } }
         progress.Kept =
-            (try? await Self.blocking { try self.formerLogs().filter { !$0.isObsolete }.map(\.folder) }) ?? []
+            (try? await Self.blocking { try self.formerLogs.packed() }) ?? []
         return progress
     }
 
@@ -146,5 +140,7 @@ final class Eraser: Sendable {
 }
 
 extension ServerSnapshots: ErasureSource {
+    var clusterID: String { self.server.clusterID }
+
     func erasureProgress(within time: Nanoseconds) async -> ErasureProgress { await self.eraser.progress(within: time) }
 }

@@ -17,12 +17,16 @@ struct FormerStates: Sendable {
         case restore
         /// The records of a primary datacenter replace the own ones.
         case replacement
+        /// A recovery or a rejoin has set a log aside, and an erasure has turned that into a backup.
+        case repair
     }
 
     var occasion: Occasion = .restore
+    /// A folder in place of the occasion's own.
+    var place: String?
     private let server: Server
     private let dataDirectory: String
-    private var folder: String { "\(self.dataDirectory)/before-\(self.occasion.rawValue)" }
+    private var folder: String { self.place ?? "\(self.dataDirectory)/before-\(self.occasion.rawValue)" }
 
     private static let kept: Int = 3
     private static let ending: String = ".snap"
@@ -53,6 +57,15 @@ struct FormerStates: Sendable {
                 "nothing was \(self.occasion == .restore ? "restored" : "replaced"), because the present state can't be kept: \(error)"
             )
         }
+    }
+
+    /// - Returns: the path of the backup, which is durable.
+    func keep(_ state: Registry, as name: String) async throws -> String {
+        let path: String = "\(self.folder)/\(name)\(Self.ending)"
+        try await self.server.demandRoom(forCopies: 2, of: state)
+        try await Self.call { try $0.createDirectory(self.folder) }
+        try await self.write(try await self.server.backup(of: state, made: state.newestWallTime), to: path)
+        return path
     }
 
     private func write(_ backup: Backup, to path: String) async throws {
@@ -103,8 +116,12 @@ struct FormerStates: Sendable {
             if case .refused(.invalid, _) = error { return false }
             throw error
         }
-        guard let orders = Erasure(after: max(index, former.state.shownIndex), in: present) else { return false }
         let state: Registry = former.state
+        // A repaired state is from another past, so its indexes don't tell which orders are older than it.
+        let first: UInt64 = self.occasion == .repair ? index : max(index, state.shownIndex)
+        guard let orders = Erasure(after: first, in: present, ofCluster: self.server.clusterID, unknownTo: state) else {
+            return false
+        }
         guard let clean = try await Self.call({ _ in try orders.applied(to: state, present: present) }) else {
             return true
         }

@@ -15,6 +15,7 @@ import Registry
 import RestorePreview
 import Server
 import SnapshotArchive
+import Undo
 import Units
 
 /// Saves a server's state, and restores backups of Serai and of Consul.
@@ -53,7 +54,10 @@ struct ServerSnapshots: SnapshotAPI {
             }
             former = try await self.formerStates.keepPresent()
             self.logger.notice("the state from before the restore is kept", metadata: ["file": "\(former)"])
-            return (backup.state, floor)
+            var state: Registry = backup.state
+            let present: Registry = try await self.server.view(.default, timeout: .seconds(10)).registry
+            Erasure.carry(from: present, ofCluster: self.server.clusterID, into: &state)
+            return (state, floor)
         }
         do { try await self.formerStates.removeOld(besides: former) } catch {
             self.logger.warning(

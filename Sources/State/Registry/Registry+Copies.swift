@@ -115,4 +115,10 @@ extension Registry {
 
     /// Stores a document with its indexes, outside of any log.
     public mutating func load(_ document: Document) { self.loadDocument(document) }
+
+    /// Replaces all documents of a kind, outside of any log.
+    public mutating func replaceDocuments(of kind: String, by documents: [Document]) {
+        for old in self.documents(kind).value { _ = self.unloadDocument(documentKey(kind, old.name)) }
+        for document in documents { self.loadDocument(document) }
+    }
 }

@@ -1,4 +1,4 @@
-# takes: 50 s
+# takes: 110 s
 # root: it mounts a small disk
 """An erased value is gone from each file of each server."""
 
@@ -9,7 +9,7 @@ import random
 
 import backups
 from disks import mount_small_disk
-from harness import OPEN, PRODUCTION, Cluster, eventually
+from harness import OPEN, PRODUCTION, SERAI, Cluster, eventually, run
 from undoing import history
 
 SECRET = b"leaked-secret"
@@ -21,7 +21,7 @@ def files_with(node, text):
             content = file.read_bytes()
         except FileNotFoundError:
             return False
-        return text in (gzip.decompress(content) if file.suffix == ".snap" else content)
+        return text in (gzip.decompress(content) if content.startswith(b"\x1f\x8b\x08") else content)
 
     # `rglob` fails if a running server removes a folder.
     files = [pathlib.Path(place, name) for place, _, names in os.walk(node.data) for name in names]
@@ -62,6 +62,101 @@ def test_running_servers_lose_it_at_once_and_the_others_when_they_start(folder):
         assert agent.ask("/v1/kv/only-before?raw").text == "precious"
         assert agent.ask("/v1/kv/db/password?raw").text == "new"
         assert agent.get("/v1/config/service-defaults/db")["Meta"] == {"key": "new"}
+
+
+def test_a_server_that_misses_an_erasure_and_a_restore_loses_it(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 1)) as cluster:
+        agent = cluster.agent()
+        absent = next(server for server in cluster.servers if server is not cluster.leader())
+        agent.put("/v1/kv/password", "first")
+        agent.serai("snapshot", "save", folder / "saved.snap")
+        agent.put("/v1/kv/password", SECRET)
+        absent.serai("snapshot", "restore", folder / "saved.snap")
+        assert "before-restore/0.snap" in files_with(absent, SECRET)
+        absent.stop()
+        agent.serai("kv", "history", "-erase", "password")
+        agent.put("/v1/kv/password", "later")
+        leader = cluster.leader()
+        leader.serai("snapshot", "restore", folder / "saved.snap")
+        way_back = max((leader.data / "before-restore").glob("*.snap"), key=lambda file: int(file.stem))
+        absent.start()
+        eventually(lambda: files_with(absent, SECRET), lambda found: not found)
+
+        # The order takes no value that is newer than itself.
+        leader.serai("snapshot", "restore", way_back)
+        assert agent.ask("/v1/kv/password?raw").text == "later"
+
+
+def test_the_logs_that_a_recovery_has_set_aside_become_backups_without_it(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 1)) as cluster:
+        cluster.expect("refus", "from before the recovery")
+        agent, (survivor, returning, lost) = cluster.agent(), cluster.servers
+        agent.put("/v1/kv/password", SECRET)
+        survivor.get("/v1/kv/password?consistent")
+        survivor.kill()
+        eventually(lambda: returning.put("/v1/kv/lost-write", "precious"))
+        for server in (returning, lost):
+            server.kill()
+        run(SERAI, "operator", "raft", "recover", "-data-dir", survivor.data, "-allow-data-loss")
+        survivor.start()
+        eventually(lambda: agent.put("/v1/kv/password", "new"))
+        run(SERAI, "operator", "raft", "rejoin", "-data-dir", returning.data)
+        returning.start()
+        eventually(survivor.voters, lambda names: len(names) == 2)
+        for server, place in [(survivor, "raft.before-recovery-1/"), (returning, "raft.left-")]:
+            assert place in " ".join(files_with(server, SECRET))
+
+        agent.serai("kv", "history", "-erase", "password")
+        assert [files_with(server, SECRET) for server in (survivor, returning)] == [[], []]
+        # A later erasure reaches these backups, too.
+        agent.put("/v1/kv/password", "newest")
+        agent.serai("kv", "history", "-erase", "password")
+        (backup,) = returning.data.glob("before-repair/raft.left-*.snap")
+        agent.serai("snapshot", "restore", backup)
+        assert agent.ask("/v1/kv/lost-write?raw").text == "precious"
+        assert agent.ask("/v1/kv/password?raw").text == "newest"
+
+
+def test_a_recovery_after_an_erasure_keeps_its_way_back_and_the_erasure(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 1)) as cluster:
+        cluster.expect("refus", "from before the recovery")
+        agent, absent = cluster.agent(), next(one for one in cluster.servers if one is not cluster.leader())
+        survivor, other = (server for server in cluster.servers if server is not absent)
+        for value in (SECRET, "new"):
+            agent.put("/v1/kv/password", value)
+        absent.get("/v1/kv/password?consistent")
+        absent.kill()
+        eventually(lambda: agent.serai("kv", "history", "-erase", "password"))
+        for server in (survivor, other):
+            server.kill()
+        run(SERAI, "operator", "raft", "recover", "-data-dir", survivor.data, "-allow-data-loss")
+        survivor.start()
+        eventually(lambda: survivor.put("/v1/kv/after", "1"))
+        for server in (absent, other):
+            run(SERAI, "operator", "raft", "rejoin", "-data-dir", server.data)
+            server.start()
+            eventually((server.data / "raft/erased-values").exists)
+        assert [files_with(server, SECRET) for server in cluster.servers] == [[], [], []]
+        assert list(survivor.data.glob("raft.before-recovery-1/raft.db")) and list(other.data.glob("raft.left-*"))
+
+
+def test_a_rescued_state_and_an_unfinished_snapshot_lose_it(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 1)) as cluster:
+        agent, server = cluster.agent(), cluster.servers[0]
+        agent.put("/v1/kv/password", SECRET)
+        agent.serai("snapshot", "save", folder / "saved.snap")
+        state = (folder / "saved.snap").read_bytes()
+        server.stop()
+        rescued = server.data / "rescued-0123456789abcdef-20/backup.snap"
+        rescued.parent.mkdir()
+        for file in (rescued, server.data / "raft/snapshots/writing.tmp"):
+            file.write_bytes(state)
+        server.start()
+        eventually(lambda: agent.put("/v1/kv/password", "new"))
+        agent.serai("kv", "history", "-erase", "password")
+        assert files_with(server, SECRET) == []
+        agent.serai("snapshot", "restore", rescued)
+        assert agent.ask("/v1/kv/password?raw").text == "new"
 
 
 def test_a_value_in_the_result_of_a_transaction_is_reported_and_goes_with_it(folder):
