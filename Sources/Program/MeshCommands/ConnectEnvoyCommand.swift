@@ -101,7 +101,9 @@ struct ConnectEnvoy: AsyncParsableCommand {
         for text in proxy.unheard(settings.config) + settings.withoutEffect { Output.error("\(proxy.id): \(text)") }
         for text in self.flagsWithoutEffect(settings) { Output.error(text) }
         let text = try settings.json()
-        try await self.demandFreeSockets(of: proxy, agent)
+        if !self.envoyArguments.contains(where: { $0.hasPrefix("--restart-epoch") }) {
+            try await agent.demandFreeListeners(of: proxy, runsHere: !self.bootstrap)
+        }
         if self.bootstrap { return Output.line(text) }
         for address in try settings.staticAddresses where await address.isTaken() {
             Output.error(
@@ -111,19 +113,6 @@ struct ConnectEnvoy: AsyncParsableCommand {
         let binary = self.binary.isEmpty ? "envoy" : self.binary
         self.step("starting \(binary)")
         try EnvoyProcess.become(binary, configuration: text, arguments: self.envoyArguments)
-    }
-
-    /// Envoy replaces a socket that is in use. Only this process can tell whether a path means the same file as for another proxy.
-    private func demandFreeSockets(of proxy: AgentService, _ agent: EnvoyAgent) async throws {
-        if self.envoyArguments.contains(where: { $0.hasPrefix("--restart-epoch") }) { return }
-        for path in proxy.Proxy?.upstreams.map(\.localBindSocketPath) ?? [] where !path.isEmpty {
-            guard let socket = try? SocketAddress(unixDomainSocketPath: path), await socket.isTaken() else { continue }
-            // The next configuration of a proxy may be written while it runs.
-            if self.bootstrap, await agent.mayBeConnected(proxy.id) { return }
-            throw CommandFailure(
-                "Error! \(path) is in use, and \(proxy.id) would take the calls of another proxy. Stop that one, or give each "
-                    + "upstream its own LocalBindSocketPath")
-        }
     }
 
     private func step(_ text: String) { if self.logsSteps { Output.error("[DEBUG] \(text)") } }

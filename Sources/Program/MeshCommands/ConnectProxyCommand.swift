@@ -74,7 +74,12 @@ struct ConnectProxy: AsyncParsableCommand {
             while !Task.isCancelled { try await Task.sleep(for: .seconds(86_400)) }
             await proxy.stop()
         } else {
-            await proxy.serve(proxyID: try await self.registered(agent))
+            let (id, asked): (String, EnvoyAgent) = (try await self.registered(agent), EnvoyAgent(client: agent))
+            // The proxy waits for an agent or a registration that is not there yet.
+            if let registration = try? await asked.proxy(id) {
+                try await asked.demandFreeListeners(of: registration, runsHere: true)
+            }
+            await proxy.serve(proxyID: id)
         }
     }
 

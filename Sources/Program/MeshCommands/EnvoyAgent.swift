@@ -92,7 +92,7 @@ struct EnvoyAgent: Sendable {
         return gateway
     }
 
-    private func services() async throws -> [String: AgentService] {
+    func services() async throws -> [String: AgentService] {
         try Self.read(try await self.client.send(.GET, "/v1/agent/services"), "the agent's services")
     }
 

@@ -10,6 +10,9 @@ import pytest
 from harness import Envoy, eventually, free_port, request
 from harness.processes import SERAI
 
+#: The agent must then assume that the sidecar has a network and files of its own.
+CONTAINED = {"Config": {"bind_address": "0.0.0.0"}}
+
 
 @pytest.fixture
 def api(mesh):
@@ -57,6 +60,54 @@ def test_a_port_at_which_another_registration_listens_is_refused(mesh, api, web)
     web.node.put("/v1/agent/service/register", web.definition, token=web.token)
 
 
+@pytest.mark.parametrize("place", [{"LocalBindPort": 9191}, {"LocalBindSocketPath": "/run/mesh/api.sock"}], ids=str)
+def test_sidecars_of_one_network_share_no_upstream_before_they_run(cluster, place):
+    node, registered = cluster.agent(), []
+
+    def attempt(name, address="", port=0, id="", upstream=None, **proxy):
+        proxy["Upstreams"] = [{"DestinationName": "api", **place, **(upstream or {})}]
+        sidecar = {"Port": port, "Proxy": proxy, "Check": {"TTL": "1h"}}
+        definition = {"ID": id or name, "Name": name, "Address": address, "Connect": {"SidecarService": sidecar}}
+        answer = node.ask("/v1/agent/service/register", "PUT", definition, token=cluster.service_token(name))
+        assert answer.ok or (answer.status == 400 and "-sidecar-proxy has it" in answer.text), answer.text
+        registered.extend([id or name] * answer.ok)
+        return answer.ok
+
+    assert attempt("one") and attempt("one")
+    assert not attempt("two") and not attempt("two", node.host)
+    assert attempt("one", id="one-next") and not attempt("one", id="one-far", upstream={"Datacenter": "dc2"})
+    assert attempt("contained", **CONTAINED)
+    # Pods have one port for the mesh, and may inherit an address.
+    assert attempt("pod", "192.0.2.1", 20000) and attempt("heir", "192.0.2.1", 20000)
+    assert attempt("neighbor", "192.0.2.2", 20000) and not attempt("beside", "192.0.2.2", 20001)
+    for id in set(registered):
+        node.put(f"/v1/agent/service/deregister/{id}")
+
+
+def test_sidecars_in_files_share_no_upstream_but_may_exchange_them(cluster):
+    node = cluster.agent()
+
+    def configure(**ports):
+        def service(name, port):
+            upstreams = [{"destination_name": "api", "local_bind_port": port}]
+            return {"name": name, "connect": {"sidecar_service": {"proxy": {"upstreams": upstreams}}}}
+
+        node.config["services"] = [service(name, port) for name, port in ports.items()]
+        node.write_config()
+        return node.serai("reload", check=False)
+
+    cluster.expect("can't have the port")
+    token = cluster.token(services=["one", "one-sidecar-proxy", "two", "two-sidecar-proxy"])
+    node.put("/v1/agent/token/config_file_service_registration", {"Token": token.secret})
+    refused = configure(one=9191, two=9191)
+    assert refused.returncode == 1 and "can't have the port 9191" in refused.stderr
+    assert "one" not in node.get("/v1/agent/services")
+    assert configure(one=9191, two=9192).returncode == 0
+    assert configure(one=9192, two=9191).returncode == 0
+    assert configure(one=9192, two=9192).returncode == 1
+    assert configure().returncode == 0
+
+
 def test_the_ports_of_a_gateway_and_of_the_agent_are_refused(cluster, mesh, api):
     node, port = cluster.agent(), free_port()
     listener = {"Port": port, "Protocol": "http", "Services": [{"Name": "api", "Hosts": ["*"]}]}
@@ -69,15 +120,30 @@ def test_the_ports_of_a_gateway_and_of_the_agent_are_refused(cluster, mesh, api)
     assert register(node, "jobs", {"LocalBindAddress": "127.0.0.2", "LocalBindPort": port}).ok
 
 
-def test_a_port_that_is_taken_later_is_reported_and_never_shared(cluster, mesh, api):
+def test_a_port_that_is_taken_later_is_reported_and_never_shared(cluster, mesh, api, folder):
     cluster.expect("a proxy refused a new configuration")
     web = mesh.register("web", upstreams=["api"])
     port = web.upstreams["api"]
     mesh.service("cart")
-    jobs = mesh.register("jobs", upstreams=[{"DestinationName": "cart", "LocalBindPort": port}])
+    jobs = mesh.register("jobs", upstreams=[{"DestinationName": "cart", "LocalBindPort": port}], proxy=CONTAINED)
+    later = jobs.node.serai(
+        "connect", "envoy", "-sidecar-for=jobs", "-bootstrap", "-admin-bind=127.0.0.1:0", token=jobs.token
+    )
     mesh.sidecar(web)
     web.reaches("api")
-    mesh.sidecar(jobs)
+    for envoy in (True, False):
+        refused = mesh.sidecar(jobs, envoy=envoy).process
+        eventually(lambda refused=refused: not refused.is_running)
+        assert f"127.0.0.1:{port} is in use, so the calls of jobs to cart" in refused.output
+    # The next instance of the same service waits for the port.
+    heir = mesh.service("web", id="web-next", upstreams=[{"DestinationName": "api", "LocalBindPort": port}])
+    is_reported(web.node, port)
+    heir.proxy.process.stop()
+    web.node.put("/v1/agent/service/deregister/web-next")
+    eventually(lambda: web.node.serai("connect", "status").stdout, lambda text: "already in use" not in text)
+
+    (folder / "jobs.json").write_text(later.stdout)
+    mesh.spawn("jobs-envoy", [mesh.envoy, "-c", folder / "jobs.json", "--disable-hot-restart", "--concurrency", 1])
     is_reported(web.node, port)
     assert {call(port).text for _ in range(30)} == {"api"}
 
@@ -96,7 +162,7 @@ def test_a_taken_socket_is_refused_but_not_one_that_was_left(mesh, api, folder):
         return one.node.serai("connect", "envoy", f"-sidecar-for={one.id}", "-bootstrap", token=one.token, check=False)
 
     block = {"DestinationName": "api", "LocalBindPort": 0, "LocalBindSocketPath": str(folder / "api.sock")}
-    web, jobs = (mesh.register(name, upstreams=[block]) for name in ("web", "jobs"))
+    web, jobs = (mesh.register(name, upstreams=[block], proxy=CONTAINED) for name in ("web", "jobs"))
     first = mesh.sidecar(web)
     first.wait()
     eventually((folder / "api.sock").exists)

@@ -79,10 +79,17 @@ extension AgentCore {
     public func requests(
         toConfigure services: [ServiceDefinition], _ checks: [CheckDefinition]
     ) throws(LocalAgentError) -> [AgentRequest] {
+        var definitions: [ServiceDefinition] = []
         for service in services {
             if let text = service.validate() { throw .invalid("service \(service.name): \(text)") }
             _ = try self.registration(of: service, replacesChecks: false, configured: true)
+            definitions.append(service)
+            // An automatic port is not known yet.
+            if let written = service.sidecar.first, let id = service.sidecarID {
+                definitions.append(try SidecarDefaults.fill(written, id: id, port: written.port, parent: service))
+            }
         }
+        try self.demandOwnPorts(of: definitions)
         let serviceIDs = Set(services.map { ByteKey($0.effectiveID) })
         for check in checks {
             var alone = check
@@ -97,6 +104,31 @@ extension AgentCore {
         for check in checks { requests.append(.putCheck(check, configured: true)) }
         requests.append(.removeConfiguredChecks(except: checkIDs))
         return requests
+    }
+
+    /// Checks the sidecars of a configuration against each other, and against the registrations over the API. A conflict that
+    /// is registered already must not keep the agent from starting.
+    private func demandOwnPorts(of configured: [ServiceDefinition]) throws(LocalAgentError) {
+        var all: [ByteKey: ServiceDefinition] = self.rows.services.all.filter { !$0.value.configured }.mapValues(
+            \.definition)
+        for (number, var definition) in configured.enumerated() {
+            // Each sidecar will get an automatic port that nothing else has.
+            if definition.port == 0 { definition.port = UInt32(65_536 + number) }
+            all[ByteKey(definition.effectiveID)] = definition
+        }
+        var ports = ProxyPortIndex()
+        for (id, definition) in all { ports.replace(nil, with: definition, at: id) }
+        let node: String = self.settings.address
+        for id in configured.map({ ByteKey($0.effectiveID) }) {
+            guard let definition = all[id] else { continue }
+            let old: ServiceDefinition? = self.rows.services[id]?.definition
+            let wasInConflict: Bool = old.flatMap { ports.conflict(of: $0, node: node) } != nil
+            if let text = (wasInConflict ? nil : ports.conflict(of: definition, node: node))
+                ?? ports.sharedListener(of: definition, replacing: old, node: node)
+            {
+                throw .invalid(text)
+            }
+        }
     }
 
     // MARK: - Decisions
@@ -133,12 +165,17 @@ extension AgentCore {
         plain.id = id
         plain.checks = []
         plain.sidecar = []
-        // Files are applied one service after another, so two of them may exchange their ports.
-        if !configured, let text = self.rows.services.proxyPorts.conflict(of: plain, node: self.settings.address) {
-            throw .invalid(text)
+        let old = self.rows.services[ByteKey(id)]
+        // Files are applied one service after another, so two of them may exchange their ports. `demandOwnPorts` checks those.
+        if !configured {
+            let (ports, node): (ProxyPortIndex, String) = (self.rows.services.proxyPorts, self.settings.address)
+            if let text = ports.conflict(of: plain, node: node)
+                ?? ports.sharedListener(of: plain, replacing: old?.definition, node: node)
+            {
+                throw .invalid(text)
+            }
         }
         var changes: [RowChange] = []
-        let old = self.rows.services[ByteKey(id)]
         // If the catalog has refused this registration, send it again. The caller gets the new result.
         if old?.definition != plain || old?.parent != parent || old?.configured != configured
             || old?.mark.isRejected == true

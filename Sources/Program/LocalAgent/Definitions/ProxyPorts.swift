@@ -71,7 +71,7 @@ struct ProxyPorts: Sendable {
     }
 }
 
-/// The ports of all sidecars that have no network of their own.
+/// The ports of all sidecars that have no network of their own, and the listeners of all upstreams.
 struct ProxyPortIndex: Sendable {
     private struct Key: Hashable {
         var host: String
@@ -80,9 +80,15 @@ struct ProxyPortIndex: Sendable {
     }
 
     private var users: [Key: [ByteKey: ProxyPort]] = [:]
+    /// By `UpstreamListener.key` and the sidecar's id.
+    private var listeners: [UpstreamListener.Place: [ByteKey: [UpstreamListener]]] = [:]
 
     mutating func replace(_ old: ServiceDefinition?, with new: ServiceDefinition?, at id: ByteKey) {
         for (definition, isNew) in [(old, false), (new, true)] {
+            for (key, own) in Dictionary(grouping: definition.map(UpstreamListener.all(of:)) ?? [], by: \.key) {
+                self.listeners[key, default: [:]][id] = isNew ? own : nil
+                if self.listeners[key]?.isEmpty == true { self.listeners[key] = nil }
+            }
             guard let ports = definition.map(ProxyPorts.init), let host = ports.host else { continue }
             for one in ports.all {
                 let key = Key(host: host, port: one.port, isAdded: one.isAdded)
@@ -95,6 +101,22 @@ struct ProxyPortIndex: Sendable {
     /// True if an upstream or an exposed path has the port in the network of this node.
     func hasAdded(port: UInt32, node: String) -> Bool {
         ["", node].contains { self.users[Key(host: $0, port: Int(port), isAdded: true)] != nil }
+    }
+
+    /// The first upstream that would share its port or socket with one of another sidecar.
+    /// - Parameter old: the registration so far. What it has stays, because an older version may have accepted that.
+    func sharedListener(of definition: ServiceDefinition, replacing old: ServiceDefinition?, node: String) -> String? {
+        let known: [UpstreamListener] = old.map(UpstreamListener.all(of:)) ?? []
+        for own in UpstreamListener.all(of: definition) {
+            guard let holders = self.listeners[own.key] else { continue }
+            let found: [String] = holders.values.joined().compactMap { other in
+                own.conflict(with: other, node: node).flatMap { text in
+                    known.contains { $0.conflict(with: other, node: node) != nil } ? nil : text
+                }
+            }
+            if let text = found.min() { return text }
+        }
+        return nil
     }
 
     /// The first conflict of a registration with another one.
