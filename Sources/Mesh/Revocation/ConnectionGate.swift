@@ -23,8 +23,8 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
 
     /// - Parameters:
     ///   - last: nil if it is not known.
-    ///   - origin: stands in for a history that is not known. It must be new whenever one was forgotten, because an Envoy may still
-    ///     have streams that were allowed under an earlier mark.
+    ///   - origin: keeps new marks apart from those of a history that is lost, in whole or in part. It must be new in each process,
+    ///     and whenever a gate was forgotten.
     public init(
         _ rules: DestinationRules, readsRequests: Bool = false, after last: ConnectionGate?, origin: String = ""
     ) {
@@ -46,7 +46,7 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
             return
         }
         let steps: String = self.requests.map { "\($0.sorted { $0.key < $1.key })" } ?? ""
-        self.mark = digest("\(last?.mark ?? origin) \(self.allowsOthers) \(self.exceptions.sorted())\(steps)")
+        self.mark = digest("\(last?.mark ?? "")\(origin) \(self.allowsOthers) \(self.exceptions.sorted())\(steps)")
         guard let last else { return }
         self.revoked = last.marks.revoking(with: self.mark, named: self.named, before: last.named) {
             !self.keeps($0, from: last)

@@ -51,10 +51,12 @@ struct ConnectionGateTests {
     }
 
     /// A stream that began between the two would have the new mark, and stay.
-    @Test(arguments: [ServiceProtocol.tcp, .http], [false, true])
-    func newMarksFollowTheAcceptanceOfTheNewRules(spoken: ServiceProtocol, reconnects: Bool) throws {
+    @Test(arguments: [ServiceProtocol.tcp, .http], ["connected", "reconnects", "toggles"])
+    func newMarksFollowTheAcceptanceOfTheNewRules(spoken: ServiceProtocol, client: String) throws {
         var gates: [String: ConnectionGate] = [:]
-        let sets = try [rules(allow("a")), rules()].map { rules -> ResourceSet in
+        // The last of three steps returns to the rules that the client holds, while the second is under way.
+        let steps = (client == "toggles" ? [rules()] : []) + [rules(allow("a")), rules()]
+        let sets = try steps.map { rules -> ResourceSet in
             var snapshot = sidecar(spoken, rules)
             gates = snapshot.gates(after: gates, origin: "1")
             snapshot.gateMarks = gates.mapValues(\.marks)
@@ -71,14 +73,15 @@ struct ConnectionGateTests {
             request.versions = sets[0][type].mapValues(\.version)
             return .request(request)
         }
-        inputs = reconnects ? [.resources(sets[1])] + inputs : [.resources(sets[0])] + inputs + [.resources(sets[1])]
-        var (session, hasRules, hasMarks) = (AdsSession(.incremental), false, false)
+        let changes = sets.map { AdsSession.Input.resources($0) }
+        inputs = client == "reconnects" ? [changes[1]] + inputs : [changes[0]] + inputs + changes.dropFirst()
+        var (session, acceptances, hasMarks) = (AdsSession(.incremental), 0, false)
         while !inputs.isEmpty {
             let input = inputs.removeFirst()
-            if case .request(let request) = input, request.type == kind, !request.nonce.isEmpty { hasRules = true }
+            if case .request(let request) = input, request.type == kind, !request.nonce.isEmpty { acceptances += 1 }
             for case .send(let response) in try session.step(input) {
                 if response.messages.contains(where: { $0.name.hasPrefix(RevocationFilter.prefix) }) {
-                    #expect(hasRules)
+                    #expect(acceptances == steps.count - 1)
                     hasMarks = true
                 }
                 var accepted = AdsRequest(type: response.type)
@@ -87,6 +90,12 @@ struct ConnectionGateTests {
             }
         }
         #expect(hasMarks)
+    }
+
+    /// The first deny may not have been saved before a kill, and a stream may have its mark.
+    @Test func anotherProcessMakesOtherMarksFromTheSameHistory() {
+        let saved = ConnectionGate(rules(allow("a")), after: nil, origin: "1")
+        #expect(Set(["1", "2"].map { ConnectionGate(rules(), after: saved, origin: $0).marks["a"] }).count == 2)
     }
 
     @Test func theHandshakeAdmitsExactlyTheAllowedCallers() throws {

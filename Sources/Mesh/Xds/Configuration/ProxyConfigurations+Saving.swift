@@ -43,7 +43,7 @@ extension ProxyConfigurations {
 
     /// Saves soon after a change, so that little is lost if the process is killed. Encoding takes at most a twentieth of
     /// the time, so many changes are written together. Waits for the disk and for servers don't count: a gate that a kill finds
-    /// unsaved closes the connections of its service.
+    /// unsaved can end the streams of allowed callers.
     func keepSaving() async {
         let shortest = Duration.milliseconds(500)
         var pause = shortest

@@ -27,13 +27,21 @@ extension AdsSession {
 
     /// A stream that begins under the old rules must have the old marks, or it would stay. So new marks wait for the new rules.
     func awaitsRules(filter name: String) -> Bool {
-        guard let filter = RevocationFilter(name: name), self[.filter].held[name] != nil else { return false }
+        guard let filter = RevocationFilter(name: name) else { return false }
         let kind: ResourceType = filter.readsRequests ? .route : .secret
-        // After a reconnect, the client may report its filters before its rules.
-        guard let held = self[kind].held[filter.rules], let wanted = self.target?[kind][filter.rules] else {
-            return !self[kind].isOpen
+        guard let wanted = self.target?[kind][filter.rules] else { return false }
+        let rules: Subscription = self[kind]
+        // Without any rules there are no streams, and the listener must not wait for ever.
+        if rules.held[wanted.name] == nil, rules.refusals[wanted.name] != nil { return false }
+        return rules.underway?.resources[wanted.name] != nil
+            || rules.held[wanted.name]?.version != wanted.version && !rules.holdsPlainerForm(of: wanted)
+    }
+
+    /// True once the client has accepted a `RevocationFilter`. They all have one program, so no other needs to be sent alone.
+    var runsRevocationFilters: Bool {
+        self[.filter].held.contains {
+            $0.key.hasPrefix(RevocationFilter.prefix) && $0.value.resource?.plainer.isEmpty == false
         }
-        return held.version != wanted.version && !self[kind].holdsPlainerForm(of: wanted)
     }
 
     /// Envoy serves a chain that has left its listener until the drain time ends. If the chain has no successor, as after the end of

@@ -1,3 +1,5 @@
+import Revocation
+
 extension AdsSession {
     /// All responses that may be sent now, at most one for each type.
     mutating func responses(_ target: ResourceSet) -> [Directive] {
@@ -19,7 +21,11 @@ extension AdsSession {
         guard !changed.isEmpty || !removed.isEmpty || !missing.isEmpty || mayBeEmpty else { return nil }
         // After a refusal, send the good resources first, and then the doubtful ones one at a time.
         let suspects = self[kind].suspects
-        let good = changed.filter { !suspects.contains($0.name) && (kind != .filter || $0.plainer.isEmpty) }
+        let isProven: Bool = kind == .filter && self.runsRevocationFilters
+        let good = changed.filter {
+            !suspects.contains($0.name)
+                && (kind != .filter || $0.plainer.isEmpty || isProven && $0.name.hasPrefix(RevocationFilter.prefix))
+        }
         changed = good.isEmpty ? Array(changed.prefix(1)) : good
         if kind == .listener { changed = changed.map { $0.keepingChains(of: self.heldChains(of: $0.name)) } }
 
