@@ -38,8 +38,20 @@ public struct HeldState: Sendable {
     /// Entries that are not known to be committed count, too: a lost leader may have acknowledged them.
     /// - Parameter survivor: the server that goes on, even if its removal was under way.
     public func applyingAll(for survivor: NodeID) throws -> Registry {
-        var configuration: Configuration = self.appliedConfiguration
         var registry: Registry = self.registry
+        try self.apply(to: &registry, for: survivor)
+        return registry
+    }
+
+    /// The state before the first entry that fails, and that entry's error.
+    public func applyingWhatFits(for survivor: NodeID) -> (state: Registry, error: (any Error)?) {
+        var registry: Registry = self.registry
+        do { try self.apply(to: &registry, for: survivor) } catch { return (registry, error) }
+        return (registry, nil)
+    }
+
+    private func apply(to registry: inout Registry, for survivor: NodeID) throws {
+        var configuration: Configuration = self.appliedConfiguration
         for entry in self.entries where entry.index > registry.appliedIndex {
             switch entry.payload {
             case .noop: registry.applyEmpty(at: entry.index, term: entry.term)
@@ -57,6 +69,5 @@ public struct HeldState: Sendable {
                 _ = try registry.apply(envelope, at: entry.index, term: entry.term)
             }
         }
-        return registry
     }
 }

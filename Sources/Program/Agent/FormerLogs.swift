@@ -68,7 +68,7 @@ struct FormerLogs: Sendable {
         }
         guard let done, done != order else { return true }
         let clean: Registry? = try await Self.blocking {
-            guard let state = try Self.lastState(in: folder) else { return nil }
+            guard let state = try self.lastState(in: folder) else { return nil }
             let orders: Erasure? = .init(
                 after: done < order ? done : 0, in: present, ofCluster: self.server.clusterID, unknownTo: state)
             return try orders?.cleaned(state, present: present).state
@@ -86,15 +86,20 @@ struct FormerLogs: Sendable {
     }
 
     /// Nil if nothing of the log can be read. Blocks.
-    private static func lastState(in folder: String) throws -> Registry? {
+    private func lastState(in folder: String) throws -> Registry? {
         var settings = StorageSettings()
         settings.reserveBytes = ByteCount(0)
         let log: LogStorage = try LogStorage(directory: folder, settings: settings)
         let found: Recovery = try log.recover(snapshots: try SnapshotStore(directory: "\(folder)/snapshots"))
         let owner: NodeID = log.identity.flatMap { NodeID(uuid: $0.node) } ?? NodeID.none
         // A log may have been set aside because one of its entries does not fit its state.
-        let state: Registry? = (try? HeldState(found).applyingAll(for: owner)) ?? found.registry
-        return state?.appliedIndex == LogIndex.zero ? nil : state
+        let (state, error): (Registry, (any Error)?) = HeldState(found).applyingWhatFits(for: owner)
+        if let reason = error.map({ "\($0)" }) ?? found.findings.first {
+            self.logger.warning(
+                "a log that was set aside is damaged: its backup may lack the writes after this index",
+                metadata: ["log": "\(folder)", "index": "\(state.appliedIndex)", "reason": "\(reason)"])
+        }
+        return state.appliedIndex == LogIndex.zero ? nil : state
     }
 
     private func delete(_ folder: String) throws {
