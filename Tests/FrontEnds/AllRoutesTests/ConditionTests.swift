@@ -39,6 +39,7 @@ import Testing
             "PUT /v1/kv/*", "DELETE /v1/kv/*", "PUT /v1/config", "DELETE /v1/config/*",
             "PUT /v1/operator/autopilot/configuration",
         ],
+        "dry_run": [], "dryrun": [],
         "acquire=x": ["PUT /v1/kv/*"], "release=x": ["PUT /v1/kv/*"], "dry-run": ["PUT /v1/config"],
     ]
 

@@ -44,6 +44,7 @@ extension Route {
         case "peer": value.isEmpty || self.traits.contains(.acceptsPeer)
         case "passing": self.takes.contains(.passing) || goBool(value) == false
         case "dry-run": self.takes.contains(.dryRun) || goBool(value) == false
+        case "dry_run", "dryrun": false
         case "dc" where self.answeredBy == .thisNode || self.answeredBy == .serverOfAgent:
             value.isEmpty || self.takes.contains(.anyDatacenter) || equalsIgnoringCase(value.utf8, datacenter().utf8)
         case _ where Self.selectors.contains(name):
