@@ -1,7 +1,7 @@
 # Serai's image. Empty: serai:VERSION for a release's chart, and serai:dev in a checkout.
 image: ""
 # Serai runs in this image too, and needs glibc 2.28 and libgcc_s there. So avoid the distroless one.
-envoyImage: docker.io/envoyproxy/envoy:v1.37.1
+envoyImage: docker.io/envoyproxy/envoy:v1.40.2
 imagePullPolicy: IfNotPresent
 # Names of Secrets, also for meshed pods. Create them in each namespace.
 imagePullSecrets: []

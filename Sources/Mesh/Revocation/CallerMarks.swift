@@ -4,6 +4,8 @@ import MeshPolicy
 public struct CallerMarks: Sendable, Equatable, Codable {
     /// The mark with which all began.
     public let first: String
+    /// The mark of the last revocation. "" until there is one.
+    public private(set) var latest: String = ""
     private var others: String
     /// The callers that have another mark than `others`.
     private var own: [String: String] = [:]
@@ -15,8 +17,6 @@ public struct CallerMarks: Sendable, Equatable, Codable {
 
     /// Marks that no stream has begun with.
     public static let unused = CallerMarks(first: "--------")
-
-    public var hasRevoked: Bool { self != CallerMarks(first: self.first) }
 
     public subscript(caller: String) -> String { self.own[caller] ?? self.others }
 
@@ -30,7 +30,7 @@ public struct CallerMarks: Sendable, Equatable, Codable {
             loses(caller) || isFull && !named.contains(caller) ? mark : self[caller]
         }
         var marks = CallerMarks(first: self.first)
-        marks.others = next(Intention.anyone)
+        (marks.latest, marks.others) = (mark, next(Intention.anyone))
         for caller in named.union(before).union(self.own.keys) {
             let own: String = next(caller)
             if own != marks.others { marks.own[caller] = own }

@@ -7,7 +7,7 @@ import SwiftProtobuf
 /// The filter of Envoy that ends the streams of a caller who has lost access, and no others. Wasm/Filter.swift is its program.
 ///
 /// Envoy's own means is to drain a filter chain. That ends the streams of all callers, and takes ten minutes unless Envoy's command
-/// line says otherwise.
+/// line says otherwise. It remains for an Envoy that can't run the filter.
 public struct RevocationFilter {
     public let name: String
     public let readsRequests: Bool

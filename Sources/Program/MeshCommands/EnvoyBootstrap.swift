@@ -90,7 +90,8 @@ public struct EnvoyBootstrap: Sendable {
             ] as Fields,
             "node": [
                 "id": self.proxyID, "cluster": self.service,
-                "metadata": ["namespace": "default", "partition": "default"],
+                "metadata": ["namespace": "default", "partition": "default", "serai_wasm": EnvoyProcess.allowsWasm]
+                    as Fields,
             ] as Fields,
             "layered_runtime": [
                 "layers": [

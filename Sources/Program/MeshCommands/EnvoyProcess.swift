@@ -5,9 +5,18 @@ import Terminal
 
 /// Replaces this process with Envoy.
 public enum EnvoyProcess {
-    /// How long, in seconds, existing connections continue under old rules after a change. Then Envoy closes all
-    /// connections of the changed listener. Allowed clients can connect again, denied ones can't.
+    /// How long, in seconds, Envoy keeps the connections of a filter chain that has left its listener.
     static let drainSeconds = 3
+
+    /// Envoy inherits the limits of this process. Its Wasm runtime dies unless it may reserve 10 GB of addresses for each thread, and
+    /// execute memory that it has written. systemd's `LimitAS` and `MemoryDenyWriteExecute` forbid that.
+    static var allowsWasm: Bool {
+        var limit = rlimit()
+        guard getrlimit(Int32(RLIMIT_AS.rawValue), &limit) == 0, limit.rlim_cur == .max else { return false }
+        let page: UnsafeMutableRawPointer? = mmap(nil, 1, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
+        defer { munmap(page, 1) }
+        return mprotect(page, 1, PROT_READ | PROT_WRITE | PROT_EXEC) == 0
+    }
 
     /// Combines our arguments with the user's. The user's take precedence.
     public static func arguments(_ own: [String]) -> [String] {

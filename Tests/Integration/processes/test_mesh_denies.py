@@ -1,9 +1,9 @@
 # takes: 240 s
-# needs: envoy, envoy 1.36.4, envoy 1.37.0
+# needs: envoy, envoy 1.37.0, envoy 1.38.2
 """A deny ends the traffic of its caller, and no other.
 
 A seed chooses intentions and faults, while callers hold connections on which they only listen. Envoy has its own drain
-time of ten minutes, as under Nomad.
+time of ten minutes, as under Nomad, unless it can't run the Wasm filter.
 DENY_STEPS sets the length of each sequence.
 """
 
@@ -13,12 +13,13 @@ import itertools
 import json
 import os
 import random
+import resource
 import socket
 import time
 
 import pytest
 from feeds import CALLERS, GRACE, Scene, feed
-from harness import PRODUCTION, Load, Token, eventually, free_port, run, stays
+from harness import PRODUCTION, Load, Token, eventually, find_envoy, free_port, run, stays
 from harness.waiting import SEED
 
 SETTING = PRODUCTION.sized(servers=1, agents=1)
@@ -30,15 +31,37 @@ def _long_drain(mesh):
     mesh.drain_seconds = 600
 
 
+@contextlib.contextmanager
+def address_space(size):
+    """Programs that start meanwhile inherit the limit."""
+    before = resource.getrlimit(resource.RLIMIT_AS)
+    resource.setrlimit(resource.RLIMIT_AS, (size, before[1]))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_AS, before)
+
+
 @pytest.mark.parametrize(
-    ("protocol", "proxy"),
-    [*itertools.product(["tcp", "http"], ["envoy", "1.36.4", "1.37.0", "terminating"]), ("tcp", "built-in")],
+    ("protocol", "proxy", "envoy_kind"),
+    [
+        *itertools.product(["tcp", "http"], ["envoy", "terminating"], [""]),
+        ("tcp", "built-in", ""),
+        ("tcp", "terminating", "1.38.2"),
+        ("http", "terminating", "1.37.0"),
+        ("tcp", "envoy", "1.37.0"),
+        ("http", "envoy", "limited"),
+    ],
 )
-def test_only_allowed_callers_are_served(cluster, mesh, protocol, proxy):
+def test_only_allowed_callers_are_served(cluster, mesh, protocol, proxy, envoy_kind):
     cluster.expect("refused a proxy", "ACL not found", "may still enforce old intentions")
     dice = random.Random(f"{SEED} {protocol} {proxy}")
+    drains = envoy_kind in ("1.37.0", "limited")
+    mesh.envoy, mesh.drain_seconds = find_envoy(envoy_kind.removeprefix("limited")), None if drains else 600
     with feed(protocol) as port:
-        scene = Scene(mesh, protocol, proxy, port)
+        with address_space(16 << 30 if envoy_kind == "limited" else resource.RLIM_INFINITY):
+            scene = Scene(mesh, protocol, proxy, port)
+        scene.is_exact = not drains
         scene.check()
         faults = dice.sample(scene.faults + [None] * (STEPS - len(scene.faults)), STEPS)
         for fault in faults:

@@ -7,7 +7,8 @@ MODEL_SEEDS names the cases, with commas. MODEL_MINUTES searches that long, from
 
 import contextlib
 
-from harness import PRODUCTION
+from harness import PRODUCTION, ROOT
+from harness.proxies import ENVOY_VERSION
 from identity_provider import IdentityProvider
 from meshmodel.deployment import BASE, Deployment
 from meshmodel.search import Search
@@ -24,6 +25,10 @@ def test_the_mesh_does_what_its_entries_say(mesh, folder, capsys):
         failed = Search(real).run()
         real.write(BASE)
     assert not failed, "the output above has the case of each of these seeds"
+
+
+def test_the_helm_chart_has_the_envoy_of_this_search():
+    assert f"envoy:v{ENVOY_VERSION}\n" in (ROOT / "packaging/helm/values.yaml").read_text()
 
 
 def test_a_check_denies_a_path_that_proxies_reject_before_any_rule(mesh):

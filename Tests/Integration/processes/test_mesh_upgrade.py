@@ -1,19 +1,20 @@
-# takes: 70 s
-# needs: envoy, previous
+# takes: 100 s
+# needs: envoy, envoy 1.37.0, previous
 """Streams outlast the upgrade of their agent and its way back. A deny still ends those that began with the release."""
 
 import pytest
 from feeds import GRACE, Scene, feed
-from harness import PRODUCTION, SERAI, Cluster, Mesh, find_previous, stays
+from harness import PRODUCTION, SERAI, Cluster, Mesh, find_envoy, find_previous, stays
 
 
-@pytest.mark.parametrize("protocol", ["tcp", "http"])
-def test_streams_outlast_an_upgrade_and_a_deny_ends_them(folder, envoy, protocol):
-    cluster = Cluster(folder / protocol, PRODUCTION.sized(servers=1, agents=1))
+@pytest.mark.parametrize(("protocol", "version"), [("tcp", ""), ("http", ""), ("tcp", "1.37.0")])
+def test_streams_outlast_an_upgrade_and_a_deny_ends_them(folder, protocol, version):
+    cluster = Cluster(folder / f"{protocol}{version}", PRODUCTION.sized(servers=1, agents=1))
     node = cluster.agent()
     node.program = [find_previous()]
-    with cluster, Mesh(cluster, envoy) as mesh, feed(protocol) as port:
+    with cluster, Mesh(cluster, find_envoy(version)) as mesh, feed(protocol) as port:
         scene = Scene(mesh, protocol, "envoy", port)
+        scene.is_exact = not version
 
         def change_to(program):
             scene.hold()

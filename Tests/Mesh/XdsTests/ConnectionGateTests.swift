@@ -8,12 +8,14 @@ import Units
 import Xds
 
 struct ConnectionGateTests {
-    @Test(arguments: [ServiceProtocol.tcp, .http])
-    func aCallerGetsANewMarkExactlyWhenItLosesAccessAndNoChainCloses(spoken: ServiceProtocol) throws {
+    /// A chain closes only in an Envoy without Wasm, and only at a loss.
+    @Test(arguments: [ServiceProtocol.tcp, .http], [true, false])
+    func aCallerGetsANewMarkExactlyWhenItLosesAccess(spoken: ServiceProtocol, runsWasm: Bool) throws {
         var random = SplitMix64(seed: 7)
         let names = ["a", "b", "c"]
         var (gates, allowed, marks) = ([String: ConnectionGate](), Set<String>(), [String: [String]]())
         var (client, listeners) = (ListenerClient(), Set<String>())
+        client.session.runsWasm = runsWasm
         for _ in 0..<scaled(300) {
             let intentions = (names + ["*"]).compactMap { random.pick([allow($0), deny($0), nil]) }
             let rules = DestinationRules(intentions: intentions, fallback: random.pick([.allow, .deny]))
@@ -31,12 +33,31 @@ struct ConnectionGateTests {
                 marks[name, default: []].append(mark)
             }
             let set = try snapshot.resources().withGenerations()
-            #expect(try client.take(set).all.isEmpty)
+            #expect(try client.take(set).all.isEmpty == (runsWasm || allowed.isSubset(of: now)))
             listeners.insert(try #require(set[.listener]["public_listener:0.0.0.0:21000"]).version)
             allowed = now
         }
         // The first revocation changes the listener, and no later one.
         #expect(listeners.count == 2)
+    }
+
+    @Test func anEnvoyThatRefusesTheFilterGetsAnIdleOne() throws {
+        let set = try sidecar(.tcp).resources().withGenerations()
+        let name = try #require(set[.filter].keys.first { $0.hasPrefix(RevocationFilter.prefix) })
+        var (session, request) = (AdsSession(.incremental), AdsRequest(type: .filter))
+        request.subscribe = [name]
+        _ = try session.step(.resources(set))
+        var types: [String] = []
+        for _ in 0..<2 {
+            for case .send(let response) in try session.step(.request(request)) {
+                types.append(
+                    try EnvoyTypedExtensionConfig(serializedBytes: response.messages[0].resource.value).typedConfig
+                        .typeURL)
+                request = AdsRequest(type: .filter)
+                (request.nonce, request.refusal) = (response.nonce, "no runtime")
+            }
+        }
+        #expect(types.map { $0.hasSuffix("RBAC") } == [false, true] && !session.runsWasm)
     }
 
     @Test func marksOfFormerCallersAreBoundedAndANamedCallerKeepsItsOwn() throws {

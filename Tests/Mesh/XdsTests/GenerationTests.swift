@@ -7,7 +7,7 @@ import Xds
 
 /// A client that accepts everything, and closes connections by Envoy's rules for updates of listeners.
 struct ListenerClient {
-    private(set) var session = AdsSession(.incremental)
+    var session = AdsSession(.incremental)
     private(set) var listeners: [String: EnvoyListener] = [:]
 
     /// Returns the chains whose connections close: those with a successor, and all.

@@ -1,7 +1,6 @@
 import EnvoyMessages
 import EnvoyProtocol
 import FoundationEssentials
-import Revocation
 import SwiftProtobuf
 
 /// The filter chains of one listener, with the earlier ones that an Envoy keeps for their open connections.
@@ -23,8 +22,8 @@ public struct ChainGenerations: Sendable, Equatable, Codable {
         /// A listener with only this chain. Protobuf adds it to the chains of the listener before these bytes. Empty once the chain
         /// has left the listener because of a deny.
         var bytes: Data
-        /// Whether a caller had lost access when it was made. Nil if it has no `RevocationFilter`.
-        var hasRevoked: Bool?
+        /// The last revocation before it was made: "" for none, `filtered`, or its mark. Nil if it has no `RevocationFilter`.
+        var mark: String?
         /// Nil unless it is only for trusted proxies.
         var trust: Trust?
     }
@@ -34,6 +33,9 @@ public struct ChainGenerations: Sendable, Equatable, Codable {
         var purpose: String
         var ranges: Set<String>
     }
+
+    /// Stands for each revocation if a `RevocationFilter` carries them out. So only the first one changes the listener.
+    fileprivate static let filtered: String = "filtered"
 
     /// The hash of the listener without its chains. If that changes, Envoy closes all connections.
     var frame: String
@@ -54,8 +56,10 @@ public struct ChainGenerations: Sendable, Equatable, Codable {
         for (var chain, successor) in self.successors(of: replaced) where chain.spares(following: successor) != nil {
             let lacking: Set<String> = successor.demands.subtracting(chain.demands).subtracting(successor.extensions)
             guard lacking.allSatisfy({ DrainFilter.statements(meeting: $0) != nil }) else { continue }
-            // A chain from before an upgrade can't end single streams. It still checks each new request, so it need not refuse any.
-            if successor.hasRevoked == true, chain.hasRevoked == nil { chain.bytes = Data() }
+            // A chain that can't end single streams goes at a deny. It still checks each new request, so it need not refuse any.
+            if let mark = successor.mark, mark != chain.mark ?? "", mark != Self.filtered || chain.mark == nil {
+                chain.bytes = Data()
+            }
             kept.append(chain)
         }
         self.earlier = Array((kept.filter { !$0.bytes.isEmpty } + kept.filter(\.bytes.isEmpty)).prefix(self.maxEarlier))
@@ -110,7 +114,8 @@ extension EncodedResource {
         return resource
     }
 
-    func withGenerations() throws -> EncodedResource {
+    /// - Parameter drains: true makes the form for an Envoy that can't run a `RevocationFilter`.
+    func withGenerations(drains: Bool = false) throws -> EncodedResource {
         var listener = try EnvoyListener(serializedBytes: self.message.resource.value)
         var frame: EnvoyListener = listener
         frame.filterChains = []
@@ -120,7 +125,7 @@ extension EncodedResource {
         // A connection may belong to another chain once there are other trusted proxies.
         let sources: String = try written.filter { !$0.filterChainMatch.directSourcePrefixRanges.isEmpty }
             .map { try $0.filterChainMatch.shortHash }.joined()
-        listener.filterChains = try written.map { try generations.add($0, sources: sources) }
+        listener.filterChains = try written.map { try generations.add($0, sources: sources, drains: drains) }
         let named: [(EnvoyFilterChain, String)] = Array(zip(written, listener.filterChains.map(\.name)))
         if listener.hasFilterChainMatcher {
             try listener.filterChainMatcher.rename(Dictionary(named.map { ($0.name, $1) }) { first, _ in first })
@@ -130,19 +135,24 @@ extension EncodedResource {
         var resource = try EncodedResource(self.name, listener, clusters: self.clusters)
         generations.version = resource.version
         resource.generations = generations
-        for form in self.plainer { resource.addPlainer(try form.withGenerations()) }
+        for form in self.plainer { resource.addPlainer(try form.withGenerations(drains: drains)) }
+        if generations.current.contains(where: { $0.mark == ChainGenerations.filtered }) {
+            resource.draining = [try self.withGenerations(drains: true)]
+        }
         return resource
     }
 }
 
 extension ChainGenerations {
     /// Returns the chain as Envoy gets it.
-    fileprivate mutating func add(_ written: EnvoyFilterChain, sources: String) throws -> EnvoyFilterChain {
+    fileprivate mutating func add(_ written: EnvoyFilterChain, sources: String, drains: Bool) throws -> EnvoyFilterChain
+    {
         var chain: EnvoyFilterChain = written
         chain.clearFilterChainMatch()
-        let hasRevoked: Bool = written.name.hasSuffix(MeshName.revokedSuffix)
-        let name = String(written.name.dropLast(hasRevoked ? MeshName.revokedSuffix.count : 0))
-        var firstFilter: String = written.filters.first?.name ?? ""
+        let marked: Range<String.Index>? = written.name.ranges(of: MeshName.markSeparator).last
+        let name: String = marked.map { String(written.name[..<$0.lowerBound]) } ?? written.name
+        var mark: String? = marked.map { String(written.name[$0.upperBound...]) }
+        if !drains, mark?.isEmpty == false { (mark, chain.name) = (Self.filtered, name + Self.filtered) }
         var purpose: [String] = [
             name, written.hasFilterChainMatch ? try written.filterChainMatch.shortHash : "",
         ]
@@ -157,7 +167,6 @@ extension ChainGenerations {
             } else if filter.typedConfig.isA(EnvoyHttpConnectionManager.self) {
                 var manager = try EnvoyHttpConnectionManager(serializedBytes: filter.typedConfig.value)
                 purpose.append(manager.statPrefix)
-                firstFilter = manager.httpFilters.first?.name ?? ""
                 // A sidecar may have a thousand upstreams. Their chains get new demands together, so they share a filter.
                 let isShared: Bool = !written.hasTransportSocket && manager.statPrefix.hasPrefix("upstream.")
                 let scope: [String] = [sources] + demands + (isShared ? [] : purpose + [manager.rds.routeConfigName])
@@ -185,7 +194,7 @@ extension ChainGenerations {
                 name: chain.name, purpose: label, demands: Set(demands), extensions: extensions,
                 drainFilter: drainFilter,
                 bytes: try alone.serializedBytes(),
-                hasRevoked: RevocationFilter(name: firstFilter).map { _ in hasRevoked },
+                mark: mark,
                 trust: trust.ranges.isEmpty ? nil : trust))
         return chain
     }

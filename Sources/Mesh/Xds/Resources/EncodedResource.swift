@@ -72,6 +72,8 @@ public struct EncodedResource: Sendable {
     /// The same resource without settings that the proxy or its machine may not allow. A client that refuses the normal
     /// form gets these in turn.
     public private(set) var plainer: [EncodedResource] = []
+    /// The listener for an Envoy that must drain its chains at each deny. Empty if that is the same.
+    var draining: [EncodedResource] = []
     /// The chains of a listener in the form that Envoy gets.
     var generations: ChainGenerations?
     public internal(set) var message: EnvoyResource

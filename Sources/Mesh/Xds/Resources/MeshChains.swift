@@ -20,7 +20,7 @@ extension ProxySnapshot {
         let marks: CallerMarks = self.marks(of: entrance)
         let roots: String = spoken.isHTTP ? MeshName.roots(of: export?.peer) : entrance.secret
         var chain = EnvoyFilterChain()
-        chain.name = name + (marks.hasRevoked ? MeshName.revokedSuffix : "")
+        chain.name = name + MeshName.markSeparator + marks.latest
         chain.transportSocket = try EnvoyTransportSocket(
             EnvoyDownstreamTlsContext(
                 fromMesh: self.settings.mesh.incomingTLS, protocol: spoken, leaf: leaf, roots: roots))

@@ -95,8 +95,8 @@ enum MeshName {
     /// Begins the name of the secret that lists who may complete a TLS handshake with a TCP service.
     static let callersPrefix: String = "callers:"
 
-    /// Ends the name of a filter chain once one of its callers has lost access.
-    static let revokedSuffix: String = " (revoked callers)"
+    /// In the name of a filter chain of the mesh, this stands before the mark of its last revocation.
+    static let markSeparator: String = " mark="
 
     /// The filter that checks the tokens for a route configuration.
     static func tokens(route: String) -> String { "tokens:\(route)" }

@@ -39,7 +39,7 @@ final class AdsStream: Sendable {
 
     var proxy: ProxyNode? {
         get { self.state.withLock { $0.proxy } }
-        set { self.state.withLock { $0.proxy = newValue } }
+        set { self.state.withLock { ($0.proxy, $0.session.runsWasm) = (newValue, newValue?.runsWasm == true) } }
     }
 
     var session: AdsSession { self.state.withLock { $0.session } }

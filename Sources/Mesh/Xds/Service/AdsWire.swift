@@ -19,6 +19,9 @@ struct ProxyNode: Sendable, Equatable {
     var needsAgeLimit: Bool = false
     /// True if its idle timeout begins before a connection is open.
     var idlesWhileConnecting: Bool = false
+    /// True if it survives a `RevocationFilter`. Its bootstrap says that its process may run V8. Before 1.38, V8 crashes a thread
+    /// that is older than the first module, on processors with memory protection keys.
+    var runsWasm: Bool = false
 
     init(id: String) { self.id = id }
 
@@ -28,6 +31,9 @@ struct ProxyNode: Sendable, Equatable {
             self.version = "\(build.version.majorNumber).\(build.version.minorNumber).\(build.version.patch)"
             self.needsAgeLimit = build.version.majorNumber == 1 && (32...36).contains(build.version.minorNumber)
             self.idlesWhileConnecting = build.version.majorNumber == 1 && build.version.minorNumber < 38
+            self.runsWasm =
+                node.metadata.fields["serai_wasm"]?.boolValue == true
+                && (build.version.majorNumber, build.version.minorNumber) >= (1, 38)
         }
     }
 }

@@ -5,6 +5,7 @@ extension AdsSession {
     /// Nil if the client has accepted all those of the resources that contain intentions.
     /// - Parameter prefix: of the names of the listeners and routes for inbound calls.
     func obstacle(toIntentionsIn resources: ResourceSet, prefix: String) -> HeldIntentions.Obstacle? {
+        let resources: ResourceSet = self.fitted(resources)
         func lacks(_ kind: ResourceType, _ prefix: String) -> Bool {
             resources[kind].contains { name, resource in
                 name.hasPrefix(prefix) && self[kind].held[name]?.version != resource.version
@@ -23,6 +24,26 @@ extension AdsSession {
         guard isBehind else { return nil }
         let isRejected: Bool = Self.usingClusters.contains { self[$0].refusals.keys.contains { $0.hasPrefix(prefix) } }
         return isRejected ? .rejected : .unconfirmed
+    }
+
+    /// Without Wasm, each `RevocationFilter` is idle, and a deny drains the chains of its service.
+    func fitted(_ resources: ResourceSet) -> ResourceSet {
+        if self.runsWasm { return resources }
+        var set: ResourceSet = resources
+        for (name, listener) in resources[.listener] {
+            if let form = listener.draining.first { set[.listener][name] = form }
+        }
+        for (name, filter) in resources[.filter] where name.hasPrefix(RevocationFilter.prefix) {
+            if let idle = filter.plainer.first { set[.filter][name] = idle }
+        }
+        return set
+    }
+
+    mutating func noteRefusalOfWasm() {
+        guard self.runsWasm, self[.filter].refusals.keys.contains(where: { $0.hasPrefix(RevocationFilter.prefix) })
+        else { return }
+        self.runsWasm = false
+        self.target = self.target.map { self.fitted($0) }
     }
 
     /// A stream that begins under the old rules must have the old marks, or it would stay. So new marks wait for the new rules.

@@ -40,6 +40,8 @@ public struct AdsSession: Sendable {
     public let variant: Variant
     /// True if the target is only a part of what the client has: see `Admission`. The client keeps the rest, and opens no other port.
     public var isPartial: Bool = false
+    /// False if the client can't run a `RevocationFilter`, or has refused one.
+    public var runsWasm: Bool = true
     var target: ResourceSet?
     var types = ResourceType.allCases.map { _ in Subscription() }
     var lastNonce: UInt64 = 0
@@ -67,7 +69,7 @@ public struct AdsSession: Sendable {
     public mutating func step(_ input: Input) throws(XdsError) -> [Directive] {
         var directives: [Directive] = []
         switch input {
-        case .resources(let resources): self.target = resources
+        case .resources(let resources): self.target = self.fitted(resources)
         case .retry:
             self.calledClusters = self.calledClusters.compactMapValues { $0 > 1 ? $0 - 1 : nil }
             for kind in Self.retried {
@@ -80,6 +82,7 @@ public struct AdsSession: Sendable {
             self.readPortMarks(&request)
             let slot = request.type.rawValue
             if let refused = self.types[slot].settle(request) { directives.append(refused) }
+            self.noteRefusalOfWasm()
             if !self.types[slot].isOpen { self.types[slot].open(request, self.variant) }
             self.inheritDoubts(request.type)
             self.types[slot].subscribe(request, self.variant)
@@ -92,7 +95,7 @@ public struct AdsSession: Sendable {
         guard var target = self.target else { return directives }
         if self.isPartial { target[.listener] = target[.listener].filter { self[.listener].held[$0.key] != nil } }
         self.addReadinessFilter(to: &target)
-        self.revokeCallersOfRemovedChains(in: &target)
+        if self.runsWasm { self.revokeCallersOfRemovedChains(in: &target) }
         for kind in ResourceType.allCases {
             if kind == .filter {
                 self.addFiltersOfEarlierChains(to: &target)

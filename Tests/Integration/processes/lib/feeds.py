@@ -1,6 +1,7 @@
 """A service that sends without end, and callers that only listen to it."""
 
 import contextlib
+import itertools
 import pathlib
 import socket
 import socketserver
@@ -11,7 +12,7 @@ import time
 from collections.abc import Iterator
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "cluster/lib"))
-from harness import Mesh, eventually, find_envoy, free_port
+from harness import Mesh, eventually, free_port
 
 #: One name begins with another, and one needs an escape in its certificate.
 CALLERS = ["shop", "shop-eu", "sh", "till 1"]
@@ -92,6 +93,8 @@ class Scene:
     def __init__(self, mesh: Mesh, protocol: str, proxy: str, port: int) -> None:
         self.mesh, self.protocol, self.node = mesh, protocol, mesh.cluster.agent()
         mesh.write({"Kind": "service-defaults", "Name": "feed", "Protocol": protocol, "LocalRequestTimeoutMs": 10**6})
+        #: False if a deny ends the streams of other callers, too.
+        self.is_exact: bool = True
         self.rules: dict[str, str] = {}
         self.held: dict[str, list[Listener]] = {}
         self.write({"shop": "allow", "sh": "allow"})
@@ -99,12 +102,13 @@ class Scene:
         if proxy == "terminating":
             row = {"Node": "outside", "Address": "127.0.0.1", "Service": {"Service": "feed", "Port": port}}
             self.node.put("/v1/catalog/register", row)
-            mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": "feed"}]})
+            # Its first Wasm filter arrives when its threads run already.
             mesh.gateway("terminating", "exit", services=["feed"]).wait()
+            mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": "feed"}]})
             self.id, self.faults = "exit", ["deregister", "restart"]
         else:
-            program = find_envoy(proxy) if proxy[0] == "1" else proxy == "envoy"
-            self.envoy = mesh.sidecar(mesh.register("feed", Port=port, Check=None), envoy=program, token=self.token)
+            instance = mesh.register("feed", Port=port, Check=None)
+            self.envoy = mesh.sidecar(instance, envoy=proxy == "envoy", token=self.token)
             self.envoy.wait()
             self.id, self.faults = "feed-sidecar-proxy", ["end token", "deregister", "restart"]
         self.address = self.node.host, self.node.get(f"/v1/agent/service/{self.id}")["Port"]
@@ -157,6 +161,12 @@ class Scene:
                 return served == [self.allows(name)] * len(links)
 
             eventually(is_right, what=f"{name} is {'served' if self.allows(name) else 'refused'}")
+        if not self.is_exact:
+            # The connections that close with those of a denied caller are gone after this time.
+            time.sleep(GRACE)
+            for one in itertools.chain(*self.held.values()):
+                one.ended.set()
+            self.held = {}
         assert self.holds_all()
 
     def hold(self) -> None:

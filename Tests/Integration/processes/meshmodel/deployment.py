@@ -65,6 +65,8 @@ class Deployment:
         #: The instances with a running sidecar.
         self.meshed: list[Instance] = []
         self.sidecar_tokens: dict[str, Token] = {}
+        #: True for Envoys before 1.38. A deny then ends the streams of all callers of its service.
+        self.drains_at_denies: bool = False
         self.is_holding: bool = False
         #: For each request that waits at an instance: its id, and whether the request has ended.
         self.held_requests: queue.Queue[tuple[str, threading.Event]] = queue.Queue()

@@ -90,7 +90,8 @@ def during_revocation(
         for one in streams:
             has_ended = one.has_ended()
             may_time_out = one.call.port not in TCP_PORTS and time.monotonic() > opened + TIMEOUT
-            if has_ended != (one in denied) and not (has_ended and may_time_out):
+            may_drain = real.drains_at_denies and one.service == revocation.service
+            if has_ended != (one in denied) and not (has_ended and (may_time_out or may_drain)):
                 kind = "a stream outlives a deny" if one in denied else "a deny ends another caller's stream"
                 return Difference(kind, one.call, f"at {one.service}, after {json.dumps(revocation._asdict())}")
     return None
