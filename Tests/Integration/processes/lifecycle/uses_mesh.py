@@ -9,10 +9,11 @@ import itertools
 import json
 import ssl
 import threading
+import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from harness import Answer, eventually, free_port, run, tls_context
+from harness import Answer, Failed, eventually, free_port, run, tls_context
 from harness.machines import OUTSIDE
 
 from .deployment import Check, Deployment
@@ -32,9 +33,20 @@ def editing(site: Deployment, kind: str, name: str) -> Iterator[Any]:
 
 def close(site: Deployment, path: str, *, rule: int, peer: str = "") -> None:
     """Denies `web` this path of `api`, in place of the path that the rule had."""
-    with editing(site, "service-intentions", "api") as entry:
+
+    def is_written() -> bool:
+        entry = site.agent(1).get("/v1/config/service-intentions/api")
         (source,) = (one for one in entry["Sources"] if (one["Name"], one.get("Peer", "")) == ("web", peer))
         source["Permissions"][rule]["HTTP"]["PathExact"] = path
+        return site.agent(1).put(f"/v1/config?cas={entry['ModifyIndex']}", entry) is True
+
+    # Both datacenters edit this entry. While the secondary's copy lacks the last edit, its check-and-set is refused.
+    with EDITING:
+        for _ in range(50):
+            if is_written():
+                return
+            time.sleep(0.1)
+    raise Failed(f"each check-and-set of the intentions at {site} is refused")
 
 
 def comes_to(call: Callable[[], Answer], status: int, text: str = "") -> None:
