@@ -82,7 +82,8 @@ struct TerminatingGatewayTests {
             #"{"Kind":"service-defaults","Name":"bank","Destination":{"Addresses":["a.example","b.example"],"Port":443}}"#
         )
         let hosts = try self.listener(set).filterChains.dropLast().map { chain in
-            try set.read(.cluster, "outside~" + chain.name, as: EnvoyCluster.self).loadAssignment.endpoints
+            try set.read(.cluster, "outside~" + chain.filterChainMatch.serverNames[0], as: EnvoyCluster.self)
+                .loadAssignment.endpoints
                 .flatMap(\.lbEndpoints).map(\.endpoint.address.socketAddress.address)
         }
         #expect(hosts == [["a.example", "b.example"], ["a.example"], ["b.example"]])
