@@ -72,9 +72,11 @@ KINDS = [
 
 
 def for_new_connections(dump):
-    """The configuration without the filter chains that a listener keeps only for its open connections."""
+    """The configuration without what Envoy keeps only for its open connections."""
 
     def pruned(fields):
+        # The filter that ends open streams names the callers that have lost access.
+        fields.pop("root_id", None)
         if "filter_chain_matcher" in fields:
             chosen = json.dumps(fields["filter_chain_matcher"])
             fields["filter_chains"] = [one for one in fields["filter_chains"] if json.dumps(one["name"]) in chosen]
