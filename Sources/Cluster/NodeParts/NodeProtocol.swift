@@ -7,8 +7,8 @@ public enum NodeProtocol {
     /// 4 added the limits on results and on copies in checks, and sealed tokens in prepared queries.
     /// 5 added Vault as the root of the mesh. 6 added copies of rows, and indexes above the log's positions.
     /// 7 added checks that follow a session, or the address of their instance. It also revokes a server with its removal.
-    /// And it added links to other datacenters.
-    public static let featureLevel: UInt32 = Registry.followingChecksLevel
+    /// And it added links to other datacenters. 8 lets an erasure drop the results of transactions.
+    public static let featureLevel: UInt32 = Registry.erasingLevel
 
     /// The server accepts the lease but answers with this code, without an error text, if the node is not in the catalog.
     public static let unknownNode: UInt32 = 404

@@ -101,7 +101,8 @@ extension Server {
                 defer { Self.removeDirectory(directory) }
                 let store = try SnapshotStore(directory: directory)
                 let meta = try store.write(
-                    registry, index: registry.appliedIndex, term: registry.appliedTerm, configuration: configuration,
+                    registry.withoutValuesInResults, index: registry.appliedIndex, term: registry.appliedTerm,
+                    configuration: configuration,
                     configurationIndex: registry.appliedIndex, chain: [UInt8](repeating: 0, count: 16),
                     made: made)
                 return try BackupFile(path: store.path(of: meta))

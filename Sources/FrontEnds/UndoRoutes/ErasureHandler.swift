@@ -28,12 +28,15 @@ struct ErasureHandler: Sendable {
         }
         var query = VersionQuery()
         (query.selectors, query.limit, query.bytesMax) = (selectors, 1000, 4 << 20)
-        let history: UInt64 = try await api.view(.default).registry.restoreIndex
+        let before: Registry = try await api.view(.default).registry
+        var isHeld: Bool = before.featureLevel < Registry.erasingLevel && Erasure(selectors).isHeldByResults(of: before)
         let found: VersionList = try await JournalReading.versions(query, api, request)
         // The log, the snapshots and other servers may have what this journal lacks.
         let hasMatched: Bool = !found.changes.isEmpty || found.loss != nil
         var written: String?
         if !request.query.has("confirm") {
+            // If that fails, the other copies go all the same, and a warning names this one.
+            if isHeld { isHeld = (try? await api.prepareServers(request, for: Registry.erasingLevel)) == nil }
             let cluster: String? = (self.snapshot as? any ErasureSource)?.clusterID
             let order: Document = Erasure(selectors).document(id: randomUUID(api.surroundings), cluster: cluster)
             _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
@@ -43,12 +46,17 @@ struct ErasureHandler: Sendable {
         }
         let servers: [(name: String, progress: ErasureProgress?)] = try await self.progressOfAll(api, request)
         // A restore carries over only the orders from before its beginning.
-        if let written, let now = try api.server.currentView?.registry, now.restoreIndex != history,
+        if let written, let now = try api.server.currentView?.registry, now.restoreIndex != before.restoreIndex,
             now.document(Erasure.kind, namedExactly: written).value == nil
         {
             throw APIError(409, "a restore has replaced the state meanwhile: repeat the erasure")
         }
         var warnings: [String] = Self.warnings(servers) + self.backups(with: found)
+        if isHeld {
+            warnings.append(
+                "the result of a transaction still has a value, because some servers are away or have an older version: "
+                    + "repeat this command when all of them run this version")
+        }
         if found.changes.isEmpty, hasMatched {
             warnings.append(
                 "the journal does not reach back to a change of these records: check that the names are right")
@@ -60,7 +68,9 @@ struct ErasureHandler: Sendable {
         }
         var response: APIResponse = .bool(request, hasMatched)
         let unfinished: [ErasureProgress] = servers.compactMap(\.progress).filter { !$0.IsDone }
-        if !unfinished.isEmpty {
+        if isHeld {
+            response = response.with("X-Serai-Unfinished", "repeat")
+        } else if !unfinished.isEmpty {
             let isBlocked: Bool = unfinished.allSatisfy { $0.Problem != nil }
             response = response.with("X-Serai-Unfinished", isBlocked ? "blocked" : "working")
         }

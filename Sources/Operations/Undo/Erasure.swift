@@ -6,22 +6,17 @@ import Units
 
 /// An operator's order to erase the old values of records. It reaches each server through the log, as a document.
 public struct Erasure: Sendable {
-    public static let kind: String = "erasure"
+    public static let kind: String = ErasedName.documentKind
     /// So many orders stay in the state, for a server that gets a snapshot instead of the log.
     public static let kept: Int = 64
     public let selectors: [RecordSelector]
 
     public init(_ selectors: [RecordSelector]) { self.selectors = selectors }
 
-    /// Each line of the body has a selector: its kind, `exact` or `prefix`, and its name in Base64.
     public init?(_ document: Document) {
         guard document.kind == Self.kind else { return nil }
-        self.selectors = String(decoding: document.body, as: UTF8.self).split(separator: "\n").compactMap { line in
-            let words: [Substring] = line.split(separator: " ", omittingEmptySubsequences: false)
-            guard words.count == 3, let kind = RecordKind(rawValue: String(words[0])),
-                let name = try? Base64.decode(String(words[2]))
-            else { return nil }
-            return RecordSelector(kind, ByteKey(name), isPrefix: words[1] == "prefix")
+        self.selectors = ErasedName.all(in: document).compactMap { line in
+            RecordKind(rawValue: line.kind).map { RecordSelector($0, line.name, isPrefix: line.isPrefix) }
         }
     }
 
@@ -74,7 +69,7 @@ extension Erasure {
 
     /// True while the state keeps an old value of a chosen key, for the repetition of a transaction that has read it.
     public func isHeldByResults(of state: Registry) -> Bool {
-        state.keysWithOldValuesInResults.contains { key in self.selectors.contains { $0.chooses(key: key.bytes[...]) } }
+        state.hasResults(erasedBy: self.document(id: ""))
     }
 
     /// Makes a copy of an earlier state for a backup. Each chosen record gets its present value, or goes if it has none.

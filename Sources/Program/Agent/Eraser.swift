@@ -16,8 +16,6 @@ final class Eraser: Sendable {
         var done: UInt64?
         /// The last order for which the log was written anew. That holds up writes, so a later failure must not repeat it.
         var doneInLog: UInt64?
-        /// True if the result of a transaction had an erased value when all else was done.
-        var isHeld: Bool = false
         var failure: (order: UInt64, reason: String)?
     }
 
@@ -27,11 +25,6 @@ final class Eraser: Sendable {
     private let state: Mutex<State> = Mutex(State())
 
     private static let backoff = Backoff(from: .seconds(1), to: .seconds(20), jitter: 0)
-
-    private static let heldByResult: ClusterError = .refused(
-        .failed,
-        "the result of a transaction has one, until the node that sent it writes again or is silent for an hour. "
-            + "Repeat this command at that node")
 
     init(_ server: Server, in dataDirectory: String, logger: Logger) {
         (self.server, self.dataDirectory, self.logger) = (server, dataDirectory, logger)
@@ -79,19 +72,13 @@ final class Eraser: Sendable {
         if done == order { return }
         let since: UInt64 = done < order ? done : 0
         let present: Registry = try await self.server.view(.stale, timeout: .seconds(10)).registry
-        let isHeld: Bool = try await Self.blocking {
-            Erasure(after: since, in: present, ofCluster: self.server.clusterID)?.isHeldByResults(of: present) == true
-        }
-        let known: State = self.state.withLock { $0 }
-        if isHeld, known.isHeld, known.doneInLog == order { throw Self.heldByResult }
         // A follower that lacks the order when the leader's log loses it gets a snapshot, and drops all of its old values.
         try await Task.sleep(for: .milliseconds(300))
-        if known.doneInLog != order || known.isHeld {
-            // The snapshots since the order have that result. An index from before a restore tells no position in the log.
-            let last: LogIndex =
-                known.isHeld ? present.appliedIndex : present.position(ofIndex: max(order, present.restoreIndex))
+        if self.state.withLock({ $0.doneInLog }) != order {
+            // An index from before a restore tells no position in the log.
+            let last: LogIndex = present.position(ofIndex: max(order, present.restoreIndex))
             try await self.server.removeTracesFromLog(through: last)
-            self.state.withLock { ($0.doneInLog, $0.isHeld) = (order, false) }
+            self.state.withLock { $0.doneInLog = order }
         }
         try await self.server.removeTracesFromJournal()
         try await Self.blocking { try self.removeCopies() }
@@ -105,10 +92,6 @@ final class Eraser: Sendable {
         for path in deleted {
             self.logger.warning(
                 "an earlier state is deleted, because it may have erased values", metadata: ["file": "\(path)"])
-        }
-        if isHeld {
-            self.state.withLock { $0.isHeld = true }
-            throw Self.heldByResult
         }
         try await Self.blocking {
             try OpenFile.replace(self.record, by: Array("\(order)".utf8), via: self.record + ".tmp")
@@ -128,8 +111,11 @@ final class Eraser: Sendable {
         while !isDone(), SystemClock.now() < end, (try? await Task.sleep(for: .milliseconds(50))) != nil {}
         var progress = ErasureProgress(isDone: isDone())
         progress.Problem = self.state.withLock { $0.failure.flatMap { $0.order >= order ? $0.reason : nil } }
-        progress.Kept =
-            (try? await Self.blocking { try self.formerLogs.packed() }) ?? []
+        do {
+            progress.Kept = try await Self.blocking { try self.formerLogs.packed() }
+        } catch {
+            (progress.IsDone, progress.Problem) = (false, "\(error)")
+        }
         return progress
     }
 

@@ -36,7 +36,7 @@ enum StoredResult: Sendable, Equatable {
     case plain(index: UInt64, ok: Bool)
     /// A `LogResult`, encoded with sorted maps.
     case encoded([UInt8])
-    /// The request was applied, but its result was too large to keep.
+    /// The request was applied, but its result was too large to keep, or had an erased value.
     case tooLarge
 
     /// The size of a result that has more than 4 KiB; 0 for all others.
@@ -129,21 +129,6 @@ extension Registry {
             window.floor >= known?.floor ?? 0 && window.kept <= Self.resultsPerClient,
             "entry \(context.index) changes \(known ?? ClientWindow()) to \(window)")
         self.clients.set(asked.client, window)
-    }
-
-    /// The keys of which the kept result of a transaction has another value than the state.
-    public var keysWithOldValuesInResults: [ByteKey] {
-        var keys: [ByteKey] = []
-        for (_, hashed) in self.results.rows {
-            guard case .encoded(let bytes) = hashed.row, let result = try? LogResult(serializedBytes: bytes) else {
-                continue
-            }
-            for row in result.txn.rows where !row.kv.value.isEmpty {
-                let key = ByteKey(row.kv.key.array)
-                if self.kvEntry(key).value?.value != row.kv.value.array { keys.append(key) }
-            }
-        }
-        return keys
     }
 
     /// True when further large results must not be kept.

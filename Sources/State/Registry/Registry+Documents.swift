@@ -44,6 +44,7 @@ extension Registry {
         self.noteDocument(key, of: put.kind, &context)
         self.extendLineage(by: document, &context)
         self.obeyShutOut(in: document, &context)
+        self.obeyErasure(in: document)
         if put.newestKept > 0 { self.dropOldest(of: put.kind, keeping: Int(put.newestKept), &context) }
         return true
     }

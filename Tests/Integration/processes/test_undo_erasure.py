@@ -1,4 +1,5 @@
-# takes: 110 s
+# takes: 130 s
+# needs: previous
 # root: it mounts a small disk
 """An erased value is gone from each file of each server."""
 
@@ -8,8 +9,9 @@ import pathlib
 import random
 
 import backups
+import pytest
 from disks import mount_small_disk
-from harness import OPEN, PRODUCTION, SERAI, Cluster, eventually, run
+from harness import OPEN, PRODUCTION, SERAI, Cluster, eventually, find_previous, run
 from undoing import history
 
 SECRET = b"leaked-secret"
@@ -159,20 +161,35 @@ def test_a_rescued_state_and_an_unfinished_snapshot_lose_it(folder):
         assert agent.ask("/v1/kv/password?raw").text == "new"
 
 
-def test_a_value_in_the_result_of_a_transaction_is_reported_and_goes_with_it(folder):
-    with Cluster(folder, PRODUCTION.sized(1, 1)) as cluster:
-        cluster.expect("erased values are still in the files of this server")
+@pytest.mark.parametrize("is_upgraded", [False, True])
+def test_a_value_in_the_result_of_a_transaction_is_erased(folder, is_upgraded):
+    cluster = Cluster(folder, PRODUCTION.sized(3, 1))
+    for node in cluster.nodes if is_upgraded else []:
+        node.program = [find_previous()]
+
+    def upgrade(node):
+        node.stop()
+        node.program = [SERAI]
+        node.start()
+        eventually(lambda: node.ask("/v1/kv/password?consistent").ok)
+
+    with cluster:
         agent, server = cluster.agent(), cluster.servers[0]
         agent.put("/v1/kv/password", SECRET)
         agent.put("/v1/txn", [{"KV": {"Verb": "set", "Key": "read"}}, {"KV": {"Verb": "get", "Key": "password"}}])
+        # A further write of the agent would drop the result.
         server.put("/v1/kv/password", "new")
-        server.put("/v1/kv/read", "new")
-        server.serai("kv", "history", "-erase", "read")
-        done = server.serai("kv", "history", "-erase", "password", check=False)
-        assert done.returncode == 1 and "the result of a transaction" in done.stderr
-        assert files_with(server, SECRET)
-        agent.put("/v1/kv/other", "1")
-        eventually(lambda: files_with(server, SECRET), lambda found: not found)
+        if is_upgraded:
+            for one in cluster.servers[:2]:
+                upgrade(one)
+            done = server.serai("kv", "history", "-erase", "password", check=False)
+            assert done.returncode == 1 and "the result of a transaction" in done.stderr, done.stderr
+            upgrade(cluster.servers[2])
+        server.serai("snapshot", "save", folder / "later.snap")
+        assert SECRET not in gzip.decompress((folder / "later.snap").read_bytes())
+        server.serai("kv", "history", "-erase", "password")
+        assert [files_with(one, SECRET) for one in cluster.servers] == [[]] * 3
+        assert agent.put("/v1/kv/other", "1")
 
 
 def test_a_value_that_the_journal_has_lost_is_erased(folder):

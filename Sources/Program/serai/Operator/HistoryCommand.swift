@@ -86,8 +86,9 @@ struct HistoryOptions: ParsableArguments {
         }
         try reply.demandOldValues(
             failing: isOrdered ? "Error! The erasure is not confirmed" : "Error! Nothing was erased")
-        if reply.headers["x-serai-unfinished"] != nil {
-            throw CommandFailure("Error! The erasure is not complete. The servers go on with it by themselves")
+        if let state = reply.headers["x-serai-unfinished"] {
+            let next: String = state == "repeat" ? "Repeat it later" : "The servers go on with it by themselves"
+            throw CommandFailure("Error! The erasure is not complete. \(next)")
         }
         guard hasMatched else {
             throw CommandFailure(
