@@ -3,7 +3,7 @@ import PreparedQueries
 import Registry
 import Units
 
-/// What a client agent needs to execute a prepared query from its views. Servers execute queries while they can, because only
+/// The rows with which a client agent executes a prepared query from its views. Servers execute queries while they can, because only
 /// they know all distances. The agent makes this value for each request anyway, so that it has the views in an outage.
 public struct LocalQuery: Sendable {
     /// Nil if no query has the name.
@@ -14,6 +14,9 @@ public struct LocalQuery: Sendable {
     public private(set) var view: ReadView
     /// Nil unless the query names other places, and finds nothing here.
     public private(set) var failover: QueryFailover?
+
+    /// How long an agent that has the rows waits for a server. It needs 7 s to notice a silent one, and DNS clients give up sooner.
+    public static let patience: Nanoseconds = .seconds(1)
 
     /// Nil if the views can't tell the result.
     /// - Parameters:

@@ -272,13 +272,18 @@ extension DNSServer {
         return answer
     }
 
-    /// A server executes the query. Without a leader this agent does, because only it knows the state of its own instances.
+    /// A server executes the query. This agent does if the server is silent. It also does without a leader, because only it then knows
+    /// the state of its own instances.
     private func answer(query name: String, _ job: Job, through forwarder: any RequestForwarder)
         async throws(ClusterError) -> [UInt8]
     {
-        if let found = await self.localQuery(name, job), !found.view.knownLeader,
-            let draft = self.draft(of: found, name, job), !draft.hasFollowed
-        {
+        var found: LocalQuery? = await self.localQuery(name, job)
+        if found?.view.knownLeader == true {
+            let ask: @Sendable () async -> [UInt8]? = { try? await self.forward(job, through: forwarder) }
+            if case let answer?? = await within(LocalQuery.patience, ask) { return answer }
+            found = await self.localQuery(name, job)
+        }
+        if let found, let draft = self.draft(of: found, name, job), !draft.hasFollowed {
             return await self.complete(draft, job)
         }
         do throws(ClusterError) {

@@ -60,14 +60,22 @@ enum QueryHandlers {
 
     /// For `?stale` and `?cached`. While no server responds, a client agent executes the query from its views.
     static func executeAtAgent(
-        _ api: HTTPAPI, _ request: APIRequest, _ link: any RequestForwarder, _ ask: @Sendable () async -> APIResponse
+        _ api: HTTPAPI, _ request: APIRequest, _ link: any RequestForwarder,
+        _ ask: @escaping @Sendable () async -> APIResponse
     ) async
         -> APIResponse?
     {
         guard case .execution(let name) = self.target(of: request), !name.isEmpty,
             let execution = try? QueryExecution(api, request)
         else { return nil }
-        if let found = await execution.findHere(name), link.isAway { return execution.run(found) }
+        if let found = await execution.findHere(name) {
+            if link.isAway { return execution.run(found) }
+            if let response = await within(LocalQuery.patience, ask), response.status < 500 { return response }
+            // A slow server may know instances in a datacenter whose rows this agent lacks.
+            if let later = await execution.findHere(name), later.failover?.isIncomplete != true {
+                return execution.run(later)
+            }
+        }
         let response: APIResponse = await ask()
         guard response.status >= 500, let found = await execution.findHere(name) else { return response }
         return execution.run(found)

@@ -2,6 +2,7 @@
 """Readers at a client agent miss no change of their rights, and keep their prepared queries in an outage."""
 
 import concurrent.futures
+import signal
 
 import pytest
 from harness import PRODUCTION, eventually, stays
@@ -94,7 +95,14 @@ def test_a_query_outlasts_the_servers_as_its_service_does(cluster):
         assert [count("shop", reader), count("shop", other), count("lent", other)] == [known, 0, known]
         assert agent.ask("/v1/query/gone/execute?stale", token=reader).status == 404
 
-    server.kill()
+    # The agent responds before it has noticed that the server is silent.
+    server.send(signal.SIGSTOP)
+    try:
+        assert agent.dig("shop.query.consul") == both
+        answer = agent.ask(EXECUTE, token=reader)
+        assert len(answer.json()["Nodes"]) == 2 and answer.headers["x-consul-knownleader"] == "true"
+    finally:
+        server.kill()
     try:
         expect(both)
         agent.put("/v1/agent/check/fail/up", token=owner)

@@ -15,7 +15,8 @@ public final class Route: Sendable {
         @Sendable (HTTPAPI, APIRequest, any EventLoop, @escaping LoopReply) throws(APIError) -> Void
     /// Runs at a client agent, and gets the function that asks a server. Nil leaves the request to `keepsLastResult`.
     public typealias AgentHandler =
-        @Sendable (HTTPAPI, APIRequest, any RequestForwarder, @Sendable () async -> APIResponse) async -> APIResponse?
+        @Sendable (HTTPAPI, APIRequest, any RequestForwarder, @escaping @Sendable () async -> APIResponse) async ->
+        APIResponse?
     public typealias LoopReply = @Sendable (APIResponse) -> Void
 
     /// What a route is about.

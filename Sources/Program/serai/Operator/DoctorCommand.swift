@@ -1,5 +1,6 @@
 import APIClient
 import ArgumentParser
+import ClusterAPI
 import Diagnosis
 import Doctor
 import JSON
