@@ -51,6 +51,8 @@ public struct ProxyStatus: Codable, Sendable {
     public var Resources: [ResourceType]
     /// True if the built-in proxy runs in place of an Envoy. Nil otherwise.
     public var BuiltIn: Bool?
+    /// True if a deny ends the streams of all callers, after Envoy's drain time. Nil otherwise.
+    public var DrainsAtDeny: Bool?
 
     /// True if the proxy is registered, and no Envoy asks for its configuration.
     public var isAbsent: Bool { self.Connected == false && self.Since.isEmpty }
@@ -73,7 +75,7 @@ extension ProxyStatus {
                 ResourceType(
                     Type: $0.type, Wanted: $0.wanted, Accepted: $0.accepted, Answers: $0.answers, Waiting: $0.isWaiting,
                     Refusals: $0.refusals.map { Refusal(Name: $0.name, Reason: $0.reason) })
-            })
+            }, DrainsAtDeny: stream.drainsAtDeny ? true : nil)
     }
 }
 

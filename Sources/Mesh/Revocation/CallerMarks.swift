@@ -15,8 +15,8 @@ public struct CallerMarks: Sendable, Equatable, Codable {
 
     init(first: String) { (self.first, self.others) = (first, first) }
 
-    /// Marks that no stream has begun with.
-    public static let unused = CallerMarks(first: "--------")
+    /// Marks that end all streams, except those that have begun with the marks of the same occasion.
+    public init(endingAllOn occasion: String) { self.init(first: "-" + digest(occasion)) }
 
     public subscript(caller: String) -> String { self.own[caller] ?? self.others }
 

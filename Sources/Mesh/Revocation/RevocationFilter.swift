@@ -34,7 +34,7 @@ public struct RevocationFilter {
         String(self.name.trimmingPrefix(self.readsRequests ? Self.requestsPrefix : Self.connectionsPrefix))
     }
 
-    /// What a filter chain says of it. It must be the first filter, because it knows only the streams that have reached it.
+    /// The reference for a filter chain. This must be the first filter, because it knows only the streams that have reached it.
     public var source: EnvoyExtensionConfigSource {
         get throws {
             var source = EnvoyExtensionConfigSource()

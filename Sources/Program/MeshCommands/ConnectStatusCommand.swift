@@ -50,6 +50,12 @@ struct ConnectStatus: AsyncParsableCommand {
                     "\(proxy.ProxyID) runs Envoy \(proxy.Envoy). A client that sends a header twice can bypass a rule that denies "
                         + "one of its values. Later versions of Envoy check each value.")
             }
+            if proxy.DrainsAtDeny == true {
+                Output.line(
+                    "\(proxy.ProxyID) runs no Wasm filter. So a deny ends the streams of all callers, and only after Envoy's drain "
+                        + "time. Start Envoy 1.38 or later with a new bootstrap, and without LimitAS or MemoryDenyWriteExecute."
+                )
+            }
             for upstream in Set(proxy.Unreachable.map(Self.upstream)).sorted() {
                 Output.line(
                     "\(proxy.ProxyID) has the upstream \(upstream), which has no healthy instance in the mesh"

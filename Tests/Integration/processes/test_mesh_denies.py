@@ -8,6 +8,7 @@ DENY_STEPS sets the length of each sequence.
 """
 
 import base64
+import concurrent.futures
 import contextlib
 import itertools
 import json
@@ -63,6 +64,7 @@ def test_only_allowed_callers_are_served(cluster, mesh, protocol, proxy, envoy_k
             scene = Scene(mesh, protocol, proxy, port)
         scene.is_exact = not drains
         scene.check()
+        assert ("runs no Wasm filter" in scene.node.serai("connect", "status").stdout) == drains
         faults = dice.sample(scene.faults + [None] * (STEPS - len(scene.faults)), STEPS)
         for fault in faults:
             scene.hold()
@@ -115,8 +117,15 @@ def test_streams_end_when_a_gateway_gives_up_their_service(mesh, protocol):
         scene = Scene(mesh, protocol, "terminating", port)
         scene.check()
         scene.hold()
-        mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": []})
-        for one in itertools.chain(*scene.held.values()):
+        # Some of these begin while Envoy has only a part of the change.
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            write = pool.submit(mesh.write, {"Kind": "terminating-gateway", "Name": "exit", "Services": []})
+            late = []
+            for _ in range(100):
+                late += scene.connect("shop")
+                time.sleep(0.001)
+            write.result()
+        for one in itertools.chain(late, *scene.held.values()):
             eventually(one.ended.is_set)
 
 

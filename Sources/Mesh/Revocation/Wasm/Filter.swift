@@ -9,8 +9,9 @@
 typealias ContextID = UInt32
 typealias Text = UnsafeBufferPointer<UInt8>
 
-/// Lets a caller who keeps some access finish its short requests. In nanoseconds.
-let grace: UInt64 = 3_000_000_000
+/// Lets a caller who keeps some access finish its short requests. A gateway with 300 services needs 3 s more to load
+/// their filters. In nanoseconds.
+let grace: UInt64 = 2_000_000_000
 /// Envoy ends the streams of one tick recursively, so their number is bounded. That makes 12,800 a second.
 let (tickMilliseconds, endsPerTick): (UInt32, Int) = (5, 64)
 let markLength: Int = 8

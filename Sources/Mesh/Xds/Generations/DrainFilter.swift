@@ -12,7 +12,7 @@ import SwiftProtobuf
 /// A chain that has left its listener may lack a check, but Envoy serves its connections until the drain time ends. So its script
 /// also refuses each new request.
 enum DrainFilter {
-    fileprivate static let prefix: String = "drain:"
+    static let prefix: String = "drain:"
 
     /// "Misdirected Request": a client may repeat any request on another connection (RFC 9110 §15.5.20). A 5xx status would make
     /// callers eject the instance.

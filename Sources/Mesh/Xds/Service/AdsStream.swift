@@ -1,6 +1,7 @@
 import ClusterAPI
 import GRPC
 import LocalAgent
+import Revocation
 import Synchronization
 import Units
 
@@ -108,6 +109,9 @@ final class AdsStream: Sendable {
                 proxyID: proxy.id, envoyVersion: proxy.version, isIncremental: state.session.variant == .incremental,
                 since: since, lastAnswer: state.lastAnswer, unreachable: state.session.emptyLists,
                 resources: ResourceType.allCases.filter { state.session[$0].isOpen }.map { state.session.status($0) })
+            status.drainsAtDeny =
+                !state.session.runsWasm
+                && state.session[.filter].held.keys.contains { RevocationFilter(name: $0) != nil }
             if let filters = state.filters, .now - filters.since > .seconds(20) {
                 let text: String =
                     "Envoy has not responded for 20 s, so new intentions don't apply. Check its extensions, and restart it"

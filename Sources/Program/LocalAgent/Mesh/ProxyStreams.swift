@@ -81,6 +81,8 @@ public struct ProxyStream: Sendable, Equatable {
     /// False if the proxy has no stream. If the agent refuses it, the problems say why.
     public var isConnected = true
     public var problems: [Problem] = []
+    /// True if it runs no filter that ends one caller's streams, so that a deny drains those of all callers.
+    public var drainsAtDeny: Bool = false
     /// "" if the proxy does not report it.
     public var envoyVersion: String
     /// False if the proxy gets the whole state each time.
