@@ -20,21 +20,32 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [simulator, comparisons, readme]
+        name: [all, simulator, comparisons, readme]
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # chaos/previous builds the released version from its commit.
+          fetch-depth: 0
       - name: Prepare the container
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          .ci/need make zstd
+          .ci/need make bzip2 zstd
+      # scripts/fetch-conda installs Nomad with it.
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.name == 'all'
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - uses: actions/cache/restore@v4
         if: matrix.name != 'readme'
         with:
           path: ~/.cache/serai
           key: ci-swift-6.3.1-${{ github.run_id }}
           restore-keys: ci-swift-6.3.1-
+      - name: Run all tests with the program of the packages
+        if: matrix.name == 'all'
+        run: SERAI_SCRATCH="$(scripts/cache)/build" SERAI_STRICT=1 make test-all
       - name: Simulate new seeds for an hour
         if: matrix.name == 'simulator'
         run: make simulate FROM="$(date +%s)" SEEDS=1000000 MINUTES=60

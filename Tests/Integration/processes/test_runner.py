@@ -116,6 +116,17 @@ def test_a_group_is_due_until_it_passes_with_a_program_of_its_sources(project):
     assert len(project.seeds("mesh")) == 1
 
 
+def test_a_group_is_due_when_a_module_changes_that_it_imports_through_others(project):
+    project.write("Sources/Mesh/Xds/a.swift", "import NIOCore\npublic import Server")
+    project.write("Sources/Cluster/Server/a.swift", "@preconcurrency import struct Transport.Peer")
+    project.write("Sources/Cluster/Transport/a.swift", "")
+    for module, due in [("Cluster/Transport", ["mesh", "rest"]), ("State/Raft", ["rest"])]:
+        project.build()
+        assert project.run("--all").returncode == 0
+        project.write(f"Sources/{module}/a.swift", "// changed")
+        assert project.due() == due
+
+
 def test_a_failure_undoes_a_pass(project):
     project.test("mesh", 0, 1, 1)
     project.run("--all")

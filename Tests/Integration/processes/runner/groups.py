@@ -2,6 +2,7 @@
 
 import dataclasses
 import fnmatch
+import functools
 import hashlib
 import os
 import pathlib
@@ -16,6 +17,7 @@ CORE = "core"
 OTHERS = "…"
 #: A file or folder of the project that a test names, such as the page whose commands it runs.
 NAMED = re.compile(r"(?<![\w/.-])((?:docs|Benchmarks|chaos|packaging|scripts)/[\w./-]*|[A-Z]+\.md|Makefile)")
+IMPORT = re.compile(r"^(?:@\S+ )*(?:\w+ )?import (?:\w+ )?(\w+)", re.MULTILINE)
 #: `make build-all` gives this file the time at which it began.
 BUILT = ROOT / ".build/built"
 #: So many states of a group's inputs are remembered, for a change between branches or checkouts.
@@ -65,6 +67,19 @@ def check_lists(table: dict[str, object], place: str, needed: set[str], allowed:
             raise Refused(f"{TESTS / 'groups.toml'}: {place} needs {key} = [a list of names]")
 
 
+@functools.cache
+def imports(folder: pathlib.Path) -> frozenset[str]:
+    return frozenset(name for path in folder.rglob("*.swift") for name in IMPORT.findall(path.read_text()))
+
+
+def with_imports(modules: Iterable[str], folders: dict[str, pathlib.Path]) -> list[str]:
+    """The modules, and all of ours that they import, also through others."""
+    found = list(modules)
+    for name in found:
+        found += sorted(imports(folders[name]).intersection(folders).difference(found))
+    return found
+
+
 def read_plan() -> Plan:
     path = TESTS / "groups.toml"
     if not path.exists():
@@ -89,7 +104,8 @@ def read_plan() -> Plan:
         if name == CORE and (slow := [test.name for test in tests if "previous" in test.needs]):
             raise Refused(f"{path}: {slow[0]} needs a build of the released version; move it out of the core")
         patterns = [one for one in table.get("sources", []) if one != OTHERS]
-        sources = matching(patterns, folders) + (others if OTHERS in table.get("sources", []) else [])
+        own = matching(patterns, folders) + (others if OTHERS in table.get("sources", []) else [])
+        sources = with_imports(own, folders)
         inputs = [*harness, *existing(table.get("also", [])), *(folders[one] for one in sources)]
         for test in tests:
             inputs += [test.path, *(ROOT / one.rstrip(".") for one in NAMED.findall(test.path.read_text()))]
