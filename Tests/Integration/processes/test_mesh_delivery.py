@@ -1,4 +1,4 @@
-# takes: 90 s
+# takes: 120 s
 # needs: envoy, envoy 1.37.0
 """A call reaches a healthy instance of the service that was meant, as it was sent."""
 
@@ -57,21 +57,71 @@ def test_a_service_gets_its_path_as_sent_and_no_spelling_passes_a_permission(mes
     assert web.call("api", "/docs/..%2Fsecret").status == 403
 
 
-def test_requests_go_around_programs_that_restart_in_turn(mesh):
+@pytest.mark.parametrize("has_empty_failover", [False, True])
+def test_requests_go_around_programs_that_restart_in_turn(mesh, has_empty_failover):
     mesh.use_http()
     mesh.allow("web", "api")
+    if has_empty_failover:
+        mesh.write({"Kind": "service-resolver", "Name": "api", "Failover": {"*": {"Service": "spare"}}})
     instances = [mesh.service("api", id=f"api-{number}", Check=None) for number in (1, 2)]
     web = mesh.service("web", upstreams=["api"])
     for one in instances:
         eventually(lambda one=one: web.call("api").text == one.id)
-    # In the second round, the running program is still ejected, until five attempts have failed at the other one.
-    for (stopped, other), failures in [(instances, 0), (instances[::-1], 2)]:
+    # From the second round on, the only running program is still ejected.
+    for stopped, other in [instances, instances[::-1], instances]:
         stopped.workload.stop()
         # The sidecar closes its idle connections, which the workload would still answer.
         eventually(lambda stopped=stopped: not stopped.envoy.stat("cluster.local_app.upstream_cx_active"))
         answers = [web.call("api", "/", "POST", body="order").text for _ in range(40)]
-        assert set(answers[failures:]) == {other.id}
+        assert set(answers) == {other.id}
         stopped.workload.start()
+
+
+@pytest.mark.parametrize(
+    ("protocol", "stopping"),
+    [("http", "outside"), ("tcp", "outside"), ("http", "sidecar"), ("tcp", "sidecar"), ("tcp", "program")],
+)
+def test_calls_reach_an_ejected_instance_when_the_other_one_refuses_connections(cluster, mesh, protocol, stopping):
+    mesh.write({"Kind": "service-defaults", "Name": "api", "Protocol": protocol})
+    mesh.allow("web", "api")
+    web = mesh.service("web", upstreams=["api"])
+    names, judge = ["api-0", "api-1"], web.envoy
+    if stopping == "outside":
+        programs = [mesh.workload(lambda _, name=name: name) for name in names]
+        for name, one in zip(names, programs, strict=True):
+            row = {"Service": "api", "ID": name, "Port": one.port}
+            cluster.any_server().put("/v1/catalog/register", {"Node": "far", "Address": "127.0.0.1", "Service": row})
+        mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": "api"}]})
+        judge = mesh.gateway("terminating", "exit", services=["api"])
+    else:
+        unchecked = {"SidecarService": {"Checks": [{"Name": "none", "TTL": "1h", "Status": "passing"}]}}
+        instances = [mesh.service("api", id=name, Check=None, Connect=unchecked) for name in names]
+        programs = [one.workload for one in instances]
+
+    def calls():
+        return [web.call("api").text for _ in range(20)]
+
+    def stop(number):
+        if stopping == "sidecar":
+            instances[number].envoy.process.kill()
+        else:
+            programs[number].stop()
+            # The workload would still answer on idle connections.
+            eventually(lambda: not judge.stat(".consul.upstream_cx_active") or stopping != "outside")
+
+    eventually(calls, lambda seen: set(seen) == set(names))
+    stop(0)
+    eventually(lambda: calls() and judge.stat("outlier_detection.ejections_active"))
+    if stopping == "sidecar":
+        mesh.sidecar(instances[0]).wait()
+    else:
+        programs[0].start()
+    if stopping == "program":
+        eventually(lambda: not instances[0].envoy.stat("local_app.outlier_detection.ejections_active"))
+    stop(1)
+    answers = calls()
+    # A sidecar accepts the connection that finds its program dead. It does so again every 250 ms.
+    assert answers.count("api-0") >= len(answers) - 3 * (stopping == "program"), answers
 
 
 def test_requests_reach_a_running_program_whichever_others_fail(mesh):
@@ -90,8 +140,8 @@ def test_requests_reach_a_running_program_whichever_others_fail(mesh):
                 one.workload.stop()
                 eventually(lambda one=one: not one.envoy.stat("cluster.local_app.upstream_cx_active"))
         answers = [web.call("api", "/", "POST", body="order").text for _ in range(40)]
-        # A program that runs again may still be ejected, until five attempts have failed at each stopped one.
-        failures = 5 * (len(instances) - len(running)) // 2
+        # A running program may be ejected until five attempts have failed at each stopped one. A request has nine.
+        failures = len(instances) - len(running) - 1
         assert set(answers[failures:]) <= {one.id for one in running}, answers
 
 

@@ -156,6 +156,15 @@ public nonisolated struct EnvoyOutlierDetection: @unchecked Sendable {
     set {_uniqueStorage()._splitExternalLocalOriginErrors = newValue}
   }
 
+  public var consecutiveLocalOriginFailure: SwiftProtobuf.Google_Protobuf_UInt32Value {
+    get {_storage._consecutiveLocalOriginFailure ?? SwiftProtobuf.Google_Protobuf_UInt32Value()}
+    set {_uniqueStorage()._consecutiveLocalOriginFailure = newValue}
+  }
+  /// Returns true if `consecutiveLocalOriginFailure` has been explicitly set.
+  public var hasConsecutiveLocalOriginFailure: Bool {_storage._consecutiveLocalOriginFailure != nil}
+  /// Clears the value of `consecutiveLocalOriginFailure`. Subsequent reads from it will return its default value.
+  public mutating func clearConsecutiveLocalOriginFailure() {_uniqueStorage()._consecutiveLocalOriginFailure = nil}
+
   public var enforcingConsecutiveLocalOriginFailure: SwiftProtobuf.Google_Protobuf_UInt32Value {
     get {_storage._enforcingConsecutiveLocalOriginFailure ?? SwiftProtobuf.Google_Protobuf_UInt32Value()}
     set {_uniqueStorage()._enforcingConsecutiveLocalOriginFailure = newValue}
@@ -811,7 +820,7 @@ nonisolated extension EnvoyCircuitBreakers.Thresholds: SwiftProtobuf.Message, Sw
 
 nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".OutlierDetection"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}consecutive_5xx\0\u{1}interval\0\u{3}base_ejection_time\0\u{3}max_ejection_percent\0\u{3}enforcing_consecutive_5xx\0\u{4}\u{5}consecutive_gateway_failure\0\u{3}enforcing_consecutive_gateway_failure\0\u{3}split_external_local_origin_errors\0\u{4}\u{2}enforcing_consecutive_local_origin_failure\0\u{4}\u{2}failure_percentage_threshold\0\u{4}\u{2}enforcing_failure_percentage_local_origin\0\u{3}failure_percentage_minimum_hosts\0\u{3}failure_percentage_request_volume\0\u{3}max_ejection_time\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}consecutive_5xx\0\u{1}interval\0\u{3}base_ejection_time\0\u{3}max_ejection_percent\0\u{3}enforcing_consecutive_5xx\0\u{4}\u{5}consecutive_gateway_failure\0\u{3}enforcing_consecutive_gateway_failure\0\u{3}split_external_local_origin_errors\0\u{3}consecutive_local_origin_failure\0\u{3}enforcing_consecutive_local_origin_failure\0\u{4}\u{2}failure_percentage_threshold\0\u{4}\u{2}enforcing_failure_percentage_local_origin\0\u{3}failure_percentage_minimum_hosts\0\u{3}failure_percentage_request_volume\0\u{3}max_ejection_time\0")
 
   fileprivate class _StorageClass {
     var _consecutive5Xx: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
@@ -822,6 +831,7 @@ nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobu
     var _consecutiveGatewayFailure: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
     var _enforcingConsecutiveGatewayFailure: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
     var _splitExternalLocalOriginErrors: Bool = false
+    var _consecutiveLocalOriginFailure: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
     var _enforcingConsecutiveLocalOriginFailure: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
     var _failurePercentageThreshold: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
     var _enforcingFailurePercentageLocalOrigin: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
@@ -846,6 +856,7 @@ nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobu
       _consecutiveGatewayFailure = source._consecutiveGatewayFailure
       _enforcingConsecutiveGatewayFailure = source._enforcingConsecutiveGatewayFailure
       _splitExternalLocalOriginErrors = source._splitExternalLocalOriginErrors
+      _consecutiveLocalOriginFailure = source._consecutiveLocalOriginFailure
       _enforcingConsecutiveLocalOriginFailure = source._enforcingConsecutiveLocalOriginFailure
       _failurePercentageThreshold = source._failurePercentageThreshold
       _enforcingFailurePercentageLocalOrigin = source._enforcingFailurePercentageLocalOrigin
@@ -878,6 +889,7 @@ nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobu
         case 10: try { try decoder.decodeSingularMessageField(value: &_storage._consecutiveGatewayFailure) }()
         case 11: try { try decoder.decodeSingularMessageField(value: &_storage._enforcingConsecutiveGatewayFailure) }()
         case 12: try { try decoder.decodeSingularBoolField(value: &_storage._splitExternalLocalOriginErrors) }()
+        case 13: try { try decoder.decodeSingularMessageField(value: &_storage._consecutiveLocalOriginFailure) }()
         case 14: try { try decoder.decodeSingularMessageField(value: &_storage._enforcingConsecutiveLocalOriginFailure) }()
         case 16: try { try decoder.decodeSingularMessageField(value: &_storage._failurePercentageThreshold) }()
         case 18: try { try decoder.decodeSingularMessageField(value: &_storage._enforcingFailurePercentageLocalOrigin) }()
@@ -920,6 +932,9 @@ nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobu
       if _storage._splitExternalLocalOriginErrors != false {
         try visitor.visitSingularBoolField(value: _storage._splitExternalLocalOriginErrors, fieldNumber: 12)
       }
+      try { if let v = _storage._consecutiveLocalOriginFailure {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
+      } }()
       try { if let v = _storage._enforcingConsecutiveLocalOriginFailure {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 14)
       } }()
@@ -955,6 +970,7 @@ nonisolated extension EnvoyOutlierDetection: SwiftProtobuf.Message, SwiftProtobu
         if _storage._consecutiveGatewayFailure != rhs_storage._consecutiveGatewayFailure {return false}
         if _storage._enforcingConsecutiveGatewayFailure != rhs_storage._enforcingConsecutiveGatewayFailure {return false}
         if _storage._splitExternalLocalOriginErrors != rhs_storage._splitExternalLocalOriginErrors {return false}
+        if _storage._consecutiveLocalOriginFailure != rhs_storage._consecutiveLocalOriginFailure {return false}
         if _storage._enforcingConsecutiveLocalOriginFailure != rhs_storage._enforcingConsecutiveLocalOriginFailure {return false}
         if _storage._failurePercentageThreshold != rhs_storage._failurePercentageThreshold {return false}
         if _storage._enforcingFailurePercentageLocalOrigin != rhs_storage._enforcingFailurePercentageLocalOrigin {return false}

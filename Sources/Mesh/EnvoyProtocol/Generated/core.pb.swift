@@ -791,6 +791,37 @@ public nonisolated struct EnvoyHttpProtocolOptions: Sendable {
   fileprivate var _maxConnectionDuration: SwiftProtobuf.Google_Protobuf_Duration? = nil
 }
 
+public nonisolated struct EnvoyBackoffStrategy: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var baseInterval: SwiftProtobuf.Google_Protobuf_Duration {
+    get {_baseInterval ?? SwiftProtobuf.Google_Protobuf_Duration()}
+    set {_baseInterval = newValue}
+  }
+  /// Returns true if `baseInterval` has been explicitly set.
+  public var hasBaseInterval: Bool {self._baseInterval != nil}
+  /// Clears the value of `baseInterval`. Subsequent reads from it will return its default value.
+  public mutating func clearBaseInterval() {self._baseInterval = nil}
+
+  public var maxInterval: SwiftProtobuf.Google_Protobuf_Duration {
+    get {_maxInterval ?? SwiftProtobuf.Google_Protobuf_Duration()}
+    set {_maxInterval = newValue}
+  }
+  /// Returns true if `maxInterval` has been explicitly set.
+  public var hasMaxInterval: Bool {self._maxInterval != nil}
+  /// Clears the value of `maxInterval`. Subsequent reads from it will return its default value.
+  public mutating func clearMaxInterval() {self._maxInterval = nil}
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _baseInterval: SwiftProtobuf.Google_Protobuf_Duration? = nil
+  fileprivate var _maxInterval: SwiftProtobuf.Google_Protobuf_Duration? = nil
+}
+
 public nonisolated struct EnvoyHttp1ProtocolOptions: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -1955,6 +1986,45 @@ nonisolated extension EnvoyHttpProtocolOptions: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension EnvoyHttpProtocolOptions.HeadersWithUnderscoresAction: SwiftProtobuf._ProtoNameProviding {
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0ALLOW\0\u{1}REJECT_REQUEST\0\u{1}DROP_HEADER\0")
+}
+
+nonisolated extension EnvoyBackoffStrategy: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".BackoffStrategy"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}base_interval\0\u{3}max_interval\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._baseInterval) }()
+      case 2: try { try decoder.decodeSingularMessageField(value: &self._maxInterval) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._baseInterval {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    try { if let v = self._maxInterval {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyBackoffStrategy, rhs: EnvoyBackoffStrategy) -> Bool {
+    if lhs._baseInterval != rhs._baseInterval {return false}
+    if lhs._maxInterval != rhs._maxInterval {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
 }
 
 nonisolated extension EnvoyHttp1ProtocolOptions: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {

@@ -59,6 +59,15 @@ public nonisolated struct EnvoyTcpProxy: Sendable {
 
   public var hashPolicy: [EnvoyHashPolicy] = []
 
+  public var backoffOptions: EnvoyBackoffStrategy {
+    get {_backoffOptions ?? EnvoyBackoffStrategy()}
+    set {_backoffOptions = newValue}
+  }
+  /// Returns true if `backoffOptions` has been explicitly set.
+  public var hasBackoffOptions: Bool {self._backoffOptions != nil}
+  /// Clears the value of `backoffOptions`. Subsequent reads from it will return its default value.
+  public mutating func clearBackoffOptions() {self._backoffOptions = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_ClusterSpecifier: Equatable, Sendable {
@@ -70,6 +79,7 @@ public nonisolated struct EnvoyTcpProxy: Sendable {
 
   fileprivate var _maxConnectAttempts: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
   fileprivate var _idleTimeout: SwiftProtobuf.Google_Protobuf_Duration? = nil
+  fileprivate var _backoffOptions: EnvoyBackoffStrategy? = nil
 }
 
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
@@ -78,7 +88,7 @@ fileprivate nonisolated let _protobuf_package = "envoy.extensions.filters.networ
 
 nonisolated extension EnvoyTcpProxy: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".TcpProxy"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}stat_prefix\0\u{1}cluster\0\u{4}\u{3}access_log\0\u{4}\u{2}max_connect_attempts\0\u{3}idle_timeout\0\u{4}\u{3}hash_policy\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}stat_prefix\0\u{1}cluster\0\u{4}\u{3}access_log\0\u{4}\u{2}max_connect_attempts\0\u{3}idle_timeout\0\u{4}\u{3}hash_policy\0\u{4}\u{7}backoff_options\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -99,6 +109,7 @@ nonisolated extension EnvoyTcpProxy: SwiftProtobuf.Message, SwiftProtobuf._Messa
       case 7: try { try decoder.decodeSingularMessageField(value: &self._maxConnectAttempts) }()
       case 8: try { try decoder.decodeSingularMessageField(value: &self._idleTimeout) }()
       case 11: try { try decoder.decodeRepeatedMessageField(value: &self.hashPolicy) }()
+      case 18: try { try decoder.decodeSingularMessageField(value: &self._backoffOptions) }()
       default: break
       }
     }
@@ -127,6 +138,9 @@ nonisolated extension EnvoyTcpProxy: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if !self.hashPolicy.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.hashPolicy, fieldNumber: 11)
     }
+    try { if let v = self._backoffOptions {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 18)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -137,6 +151,7 @@ nonisolated extension EnvoyTcpProxy: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if lhs._maxConnectAttempts != rhs._maxConnectAttempts {return false}
     if lhs._idleTimeout != rhs._idleTimeout {return false}
     if lhs.hashPolicy != rhs.hashPolicy {return false}
+    if lhs._backoffOptions != rhs._backoffOptions {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -90,16 +90,14 @@ extension EnvoyCluster {
         self.commonLbConfig.healthyPanicThreshold.value =
             self.outlierDetection.maxEjectionPercent.value < 100 ? ProxyDefaults.panicPercent : 0
         self.ejectAtOnce()
-        // The attempts of a connection leave a zone only when all its instances are ejected.
-        let ejectsZones: Bool = settings.prefersNearby && !settings.protocol.isHTTP
-        if settings.settings.passiveHealthCheck == nil, !ejectsZones {
-            self.outlierDetection.tolerateRestarts()
-            self.outlierDetection.baseEjectionTime = Google_Protobuf_Duration(ProxyDefaults.ejectionTime)
+        // Only responses can fail at every instance alike. If all refuse connections, a failover target should get them.
+        let isLimited: Bool = settings.hasFailover && settings.protocol.isHTTP
+        if !self.outlierDetection.hasMaxEjectionPercent {
+            self.outlierDetection.maxEjectionPercent.value =
+                isLimited
+                ? settings.ejectedPercent ?? ProxyDefaults.ejectedPercentWithFailover : ProxyDefaults.ejectedPercent
         }
-        if self.outlierDetection.hasMaxEjectionPercent { return }
-        self.outlierDetection.maxEjectionPercent.value =
-            settings.hasFailover
-            ? settings.ejectedPercent ?? ProxyDefaults.ejectedPercentWithFailover : ProxyDefaults.ejectedPercent
+        if settings.settings.passiveHealthCheck == nil { self.outlierDetection.useDefaults(for: settings.protocol) }
     }
 
     /// Envoy refuses rings of more than 8 million places, and comparing fewer than two instances.
@@ -143,11 +141,14 @@ extension EnvoyCluster {
 }
 
 extension EnvoyOutlierDetection {
-    /// A sidecar that restarts must not be ejected: retries need it when the next one restarts. So failed connections and timeouts
-    /// count by their share in an interval. Envoy counts a timeout as one success and one failure, so a hung instance has 50%.
-    fileprivate mutating func tolerateRestarts() {
+    /// Failed connections and timeouts count apart from responses: in a row, and by their share in an interval. Envoy counts a timeout
+    /// as one success and one failure, so a hung instance has 50%.
+    fileprivate mutating func useDefaults(for protocol: ServiceProtocol) {
+        self.baseEjectionTime = Google_Protobuf_Duration(ProxyDefaults.ejectionTime)
         self.splitExternalLocalOriginErrors = true
-        self.enforcingConsecutiveLocalOriginFailure = 0
+        if !`protocol`.isHTTP { self.consecutiveLocalOriginFailure = .init(ProxyDefaults.failedConnections) }
+        // Under a limit, the ejection of a sidecar that restarts would prevent that of the next one.
+        if self.maxEjectionPercent.value < 100 { self.enforcingConsecutiveLocalOriginFailure = 0 }
         self.enforcingFailurePercentageLocalOrigin = 100
         self.failurePercentageThreshold = 40
         self.failurePercentageMinimumHosts = 1

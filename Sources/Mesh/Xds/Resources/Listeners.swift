@@ -271,6 +271,8 @@ extension ProxySnapshot {
         // If an instance is gone but still in the catalog, Envoy tries another one, so the connection does not fail.
         if !cluster.hasPrefix(MeshName.localApp) {
             proxy.maxConnectAttempts = Google_Protobuf_UInt32Value(ProxyDefaults.connectAttempts)
+            // Without pauses, all attempts could be over before Envoy applies an ejection. A pause is at most ten times as long.
+            proxy.backoffOptions.baseInterval = Google_Protobuf_Duration(.milliseconds(1))
         }
         // By default, Envoy would close a connection that was idle for an hour, such as a pooled one to a database.
         proxy.idleTimeout = Google_Protobuf_Duration(.zero)

@@ -24,8 +24,11 @@ enum ProxyDefaults {
     static let limit = 1024
     /// Envoy retries only three requests at a time by default, and lets the others fail.
     static let unlimited = UInt32.max
-    /// The number of retries after the first attempt.
-    static let retries: UInt32 = 2
+    /// How often a request is repeated that no program has seen. The only running instance may still be ejected from its last
+    /// restart. Five failures eject the stopped one too, and the remaining attempts outlast the moment in which Envoy applies that.
+    static let retries: UInt32 = 8
+    /// The same for a route that repeats processed requests too, and names no number.
+    static let retriesOfResponses: UInt32 = 2
     /// How often Envoy picks again if a retry gets an instance that was already tried. By default it picks only once,
     /// and because of the weights it may get the same instance many times in a row.
     static let draws: Int64 = 32
@@ -49,6 +52,8 @@ enum ProxyDefaults {
     /// A first ejection is short, because the instance may have recovered when the others fail. Envoy multiplies the time by
     /// the number of ejections in a row.
     static let ejectionTime: Nanoseconds = .seconds(10)
+    /// So many failed connections in a row eject an instance of a TCP service. Its sidecar refuses them only for a moment.
+    static let failedConnections: UInt32 = 2
     /// Envoy refuses endpoints with more priorities.
     static let priorities: Int = 128
     /// The first share of a cluster with failover targets. See `ejectedPercent(among:after:)`.
@@ -60,10 +65,11 @@ enum ProxyDefaults {
 
     /// Envoy's share includes the failover targets. With half of all, errors that every instance returns would lead to failover.
     /// This share ejects from one to half of the instances that get the traffic: 34% for two of three. The last share stays while
-    /// it does so, because a changed cluster forgets its ejections.
+    /// it does so, because a changed cluster forgets its ejections. If no other target has an instance, nothing can fail over.
     static func ejectedPercent(among targets: [[MeshInstance]], after last: UInt32?) -> UInt32? {
         guard targets.count > 1 else { return nil }
         guard let active = targets.first(where: { !$0.isEmpty }) else { return last }
+        if targets.count(where: { !$0.isEmpty }) == 1 { return self.ejectedPercent }
         let half: Int = Set(active.map(\.place)).count / 2
         let all: Int = Set(targets.joined().map(\.place)).count
         let ejected: Int = all * Int(last ?? self.ejectedPercentWithFailover) / 100
@@ -122,9 +128,9 @@ extension EnvoyRetryPolicy {
         predicate.typedConfig = try Google_Protobuf_Any(encoding: EnvoyPreviousHostsPredicate())
         policy.retryHostPredicate = [predicate]
         policy.hostSelectionRetryMaxAttempts = ProxyDefaults.draws
-        // The retry goes to another instance, so there is no reason to wait.
+        // The first retries go to other instances, so there is no reason to wait. Each pause may be twice as long as the last.
         policy.retryBackOff.baseInterval = Google_Protobuf_Duration(.milliseconds(1))
-        policy.retryBackOff.maxInterval = Google_Protobuf_Duration(.milliseconds(10))
+        policy.retryBackOff.maxInterval = Google_Protobuf_Duration(.milliseconds(100))
         return policy
     }
 
@@ -135,6 +141,7 @@ extension EnvoyRetryPolicy {
         // `connect-failure` is always on.
         let conditions = retries.conditions + (retries.statusCodes.isEmpty ? [] : ["retriable-status-codes"])
         if conditions.isEmpty { return }
+        if retries.count == nil { self.numRetries = .init(ProxyDefaults.retriesOfResponses) }
         let known = Set(self.retryOn.split(separator: ",").map(String.init))
         self.retryOn = ([self.retryOn] + conditions.filter { !known.contains($0) }).joined(separator: ",")
         self.retriableStatusCodes = retries.statusCodes.map { UInt32(clamping: $0) }
