@@ -12,7 +12,12 @@ actor NeighborInstances {
     private var listed: [AgentInstance] = []
     /// The instances that the catalog has lost.
     private var kept: [AgentInstance] = []
+    /// Since when each of those is critical, by its id.
+    private var criticalSince: [String: ContinuousClock.Instant] = [:]
     private var checks: Task<Void, Never>?
+
+    /// The checks of an agent that returns are critical until they have run, which they do within a second.
+    private static let firstResults: Duration = .seconds(2)
 
     /// - Parameter show: gets the instances to use.
     init(api: any AgentAPI, show: @escaping @Sendable ([AgentInstance]) async -> Void) {
@@ -26,8 +31,12 @@ actor NeighborInstances {
             self.node = try? await self.api.ask(XdsListeners.self, "/v1/agent/connect/xds", timeout: .seconds(2)).value
                 .Node
         }
-        let own: Set<String> = Set(found.filter { $0.node == self.node }.map(\.Service.id))
-        self.kept = (self.listed + self.kept).filter { $0.node == self.node && !own.contains($0.Service.id) }
+        let own: [AgentInstance] = found.filter { $0.node == self.node }
+        let healthy: Set<String> = Set(own.filter { $0.getsCalls(onlyPassing: false) }.map(\.Service.id))
+        let known: Set<String> = Set((own + self.kept).map(\.Service.id))
+        self.kept =
+            self.kept.filter { !healthy.contains($0.Service.id) }
+            + self.listed.filter { $0.node == self.node && !known.contains($0.Service.id) }
         self.listed = found
         await self.check()
         if self.kept.isEmpty { return }
@@ -45,21 +54,26 @@ actor NeighborInstances {
     /// Drops what the agent does not know as healthy. Without an agent, the last known state counts.
     private func check() async {
         var healthy: [AgentInstance] = []
+        var critical: [String: ContinuousClock.Instant] = [:]
         for instance in self.kept {
             let path: String = "/v1/agent/health/service/id/\(PercentEncoding.of(instance.Service.id))"
             guard let reply = try? await self.api.send(.GET, path, timeout: .seconds(2)) else {
                 healthy.append(instance)
                 continue
             }
+            let (id, own): (String, LocalHealth?) = (instance.Service.id, try? reply.decoded(LocalHealth.self))
             // With other tags or metadata, an instance may have left a subset.
-            if let own = try? reply.decoded(LocalHealth.self),
-                own.AggregatedStatus == "critical" || own.Service?.hasLabels(of: instance.Service) != true
+            if reply.status == 403 || own != nil && own?.Service?.hasLabels(of: instance.Service) != true { continue }
+            if own?.AggregatedStatus == "critical"
+                || self.listed.contains(where: { $0.node == self.node && $0.Service.id == id })
             {
-                continue
+                let since: ContinuousClock.Instant = self.criticalSince[id] ?? .now
+                if .now - since > Self.firstResults { continue }
+                critical[id] = since
             }
-            if reply.status != 403 { healthy.append(instance) }
+            healthy.append(instance)
         }
-        self.kept = healthy
+        (self.kept, self.criticalSince) = (healthy, critical)
         await self.show(self.listed + self.kept)
     }
 }
