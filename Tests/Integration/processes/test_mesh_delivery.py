@@ -12,7 +12,7 @@ import threading
 import time
 
 import pytest
-from harness import PRODUCTION, eventually, find_envoy, free_port, request, run
+from harness import PRODUCTION, eventually, find_envoy, free_port, request, run, stays
 from harness.waiting import SEED
 from harness.workloads import Handler
 
@@ -122,6 +122,22 @@ def test_calls_reach_an_ejected_instance_when_the_other_one_refuses_connections(
     answers = calls()
     # A sidecar accepts the connection that finds its program dead. It does so again every 250 ms.
     assert answers.count("api-0") >= len(answers) - 3 * (stopping == "program"), answers
+
+
+def test_connections_fail_over_while_all_instances_refuse_them_and_return_soon(mesh):
+    unchecked = {"SidecarService": {"Checks": [{"Name": "none", "TTL": "1h", "Status": "passing"}]}}
+    mesh.write({"Kind": "service-resolver", "Name": "db", "Failover": {"*": {"Service": "spare"}}})
+    for name in ("db", "spare"):
+        mesh.allow("web", name)
+    db, spare = (mesh.service(name, Check=None, Connect=unchecked) for name in ("db", "spare"))
+    web = mesh.service("web", upstreams=["db"])
+    spare.envoy.wait()
+    eventually(lambda: web.call("db").text == "db" and web.envoy.stat(".consul.membership_total") == 2)
+    db.workload.stop()
+    eventually(lambda: web.call("db").text == "spare", pause=0.02)
+    db.workload.start()
+    # The usual ejection lasts 10 s or more.
+    eventually(lambda: web.call("db").text == "db", seconds=8)
 
 
 def test_requests_reach_a_running_program_whichever_others_fail(mesh):
@@ -291,7 +307,8 @@ def test_the_built_in_proxy_keeps_its_neighbors_while_the_agent_is_away(mesh):
     assert web.call("api").ok
     api.node.stop()
     api.node.start()
-    assert web.call("api").ok
+    # The checks are critical until they have run.
+    stays(lambda: web.call("api").ok, seconds=3)
     mesh.healthy("api")
     api.node.put("/v1/agent/service/deregister/api")
     eventually(lambda: not request(f"http://127.0.0.1:{web.upstreams['api']}/").ok)

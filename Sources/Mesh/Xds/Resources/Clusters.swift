@@ -25,8 +25,8 @@ extension ProxySnapshot {
         cluster.edsClusterConfig.edsConfig = .stream
         cluster.connectTimeout = Google_Protobuf_Duration(max(settings.settings.connectTimeout, .milliseconds(1)))
         cluster.circuitBreakers = EnvoyCircuitBreakers(settings.settings.limits)
-        cluster.detectOutliers(settings)
         cluster.balance(settings.loadBalancer)
+        cluster.detectOutliers(settings)
         cluster.keepAlive()
         if self.registration.kind != .sidecar {
             cluster.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)
@@ -97,7 +97,13 @@ extension EnvoyCluster {
                 isLimited
                 ? settings.ejectedPercent ?? ProxyDefaults.ejectedPercentWithFailover : ProxyDefaults.ejectedPercent
         }
-        if settings.settings.passiveHealthCheck == nil { self.outlierDetection.useDefaults(for: settings.protocol) }
+        guard settings.settings.passiveHealthCheck == nil else { return }
+        self.outlierDetection.useDefaults(for: settings.protocol)
+        // Panic mode does not bring these connections back to an instance that has recovered.
+        if !settings.protocol.isHTTP, settings.hasFailover || [.ringHash, .maglev].contains(self.lbPolicy) {
+            let time = Google_Protobuf_Duration(ProxyDefaults.shortEjectionTime)
+            (self.outlierDetection.interval, self.outlierDetection.baseEjectionTime) = (time, time)
+        }
     }
 
     /// Envoy refuses rings of more than 8 million places, and comparing fewer than two instances.

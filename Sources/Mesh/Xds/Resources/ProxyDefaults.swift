@@ -52,6 +52,7 @@ enum ProxyDefaults {
     /// A first ejection is short, because the instance may have recovered when the others fail. Envoy multiplies the time by
     /// the number of ejections in a row.
     static let ejectionTime: Nanoseconds = .seconds(10)
+    static let shortEjectionTime: Nanoseconds = .seconds(1)
     /// So many failed connections in a row eject an instance of a TCP service. Its sidecar refuses them only for a moment.
     static let failedConnections: UInt32 = 2
     /// Envoy refuses endpoints with more priorities.

@@ -68,17 +68,15 @@ extension AdsSession {
     /// Envoy serves a chain that has left its listener until the drain time ends. If the chain has no successor, as after the end of
     /// an export, none of its callers has access any more.
     ///
-    /// New streams can begin until the client has the new listener and the `DrainFilter`. So the marks change with all that it accepts.
+    /// New streams can begin until the client has the new listener, all that this waits for, and the `DrainFilter`. So the marks change
+    /// with each of those. A deny changes none of them, and so loads no such filter again.
     func revokeCallersOfRemovedChains(in target: inout ResourceSet) {
         let removed: [RevocationFilter] =
             self[.filter].names.filter { target[.filter][$0] == nil }.compactMap(RevocationFilter.init(name:))
         if removed.isEmpty { return }
-        let others: [String] = self[.filter].held.filter {
-            $0.key.hasPrefix(DrainFilter.prefix) || target[.filter][$0.key] != nil
-        }
-        .map(\.value.version).sorted()
-        let counts: [Int] = [.listener, .route, .secret].map { self[$0].acceptedCount }
-        let marks = CallerMarks(endingAllOn: "\(counts) \(others)")
+        let scripts: [String] = self[.filter].held.filter { $0.key.hasPrefix(DrainFilter.prefix) }.map(\.value.version)
+        let counts: [Int] = [.route, .secret, .filter].map { self[$0].held.count }
+        let marks = CallerMarks(endingAllOn: "\(self[.listener].acceptedCount) \(counts) \(scripts.sorted())")
         // Only messages with required fields fail to encode.
         for filter in removed { _ = try? target.add(filter, marks) }
     }
