@@ -186,7 +186,7 @@ def test_a_value_in_the_result_of_a_transaction_is_erased(folder, is_upgraded):
             assert done.returncode == 1 and "the result of a transaction" in done.stderr, done.stderr
             upgrade(cluster.servers[2])
         server.serai("snapshot", "save", folder / "later.snap")
-        assert SECRET not in gzip.decompress((folder / "later.snap").read_bytes())
+        assert SECRET not in (folder / "later.snap").read_bytes()
         server.serai("kv", "history", "-erase", "password")
         assert [files_with(one, SECRET) for one in cluster.servers] == [[]] * 3
         assert agent.put("/v1/kv/other", "1")
