@@ -3,6 +3,7 @@ import Backups
 import ClusterAPI
 import FoundationEssentials
 import HTTPAPI
+import JSON
 import OperatorRoutes
 import Protocol
 import Registry
@@ -30,13 +31,19 @@ struct ErasureHandler: Sendable {
         (query.selectors, query.limit, query.bytesMax) = (selectors, 1000, 4 << 20)
         let before: Registry = try await api.view(.default).registry
         var isHeld: Bool = before.featureLevel < Registry.erasingLevel && Erasure(selectors).isHeldByResults(of: before)
+        var obstacle: String = "the feature level is too low"
         let found: VersionList = try await JournalReading.versions(query, api, request)
         // The log, the snapshots and other servers may have what this journal lacks.
         let hasMatched: Bool = !found.changes.isEmpty || found.loss != nil
         var written: String?
         if !request.query.has("confirm") {
-            // If that fails, the other copies go all the same, and a warning names this one.
-            if isHeld { isHeld = (try? await api.prepareServers(request, for: Registry.erasingLevel)) == nil }
+            do throws(APIError) {
+                if isHeld { try await api.prepareServers(request, for: Registry.erasingLevel) }
+                isHeld = false
+            } catch {
+                // The other copies go all the same, and a warning names this one.
+                obstacle = error.text
+            }
             let cluster: String? = (self.snapshot as? any ErasureSource)?.clusterID
             let order: Document = Erasure(selectors).document(id: randomUUID(api.surroundings), cluster: cluster)
             _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
@@ -51,11 +58,12 @@ struct ErasureHandler: Sendable {
         {
             throw APIError(409, "a restore has replaced the state meanwhile: repeat the erasure")
         }
-        var warnings: [String] = Self.warnings(servers) + self.backups(with: found)
+        var warnings: [String] =
+            Self.warnings(servers) + self.backups(with: found, areKeys: selectors.contains { $0.kind == .key })
         if isHeld {
             warnings.append(
-                "the result of a transaction still has a value, because some servers are away or have an older version: "
-                    + "repeat this command when all of them run this version")
+                "the result of a transaction still has a value (\(obstacle)): "
+                    + "repeat this command when all servers are up and run this version")
         }
         if found.changes.isEmpty, hasMatched {
             warnings.append(
@@ -127,14 +135,14 @@ struct ErasureHandler: Sendable {
     }
 
     /// Names the scheduled backups from the time in which the records had their old values.
-    private func backups(with found: VersionList) -> [String] {
+    private func backups(with found: VersionList, areKeys: Bool) -> [String] {
         let seconds: [Int] = found.changes.map { Int($0.time / 1_000_000_000) }
         let lost: Int? = found.loss.map { Int($0.time / 1_000_000_000) }
         guard let end = (seconds + [lost ?? 0]).max(), end > 0 else { return [] }
         // A backup gets its name just before it reads the state.
         let start: Int = lost != nil || found.hasMore ? 0 : (seconds.min() ?? 0) - 1
         let status: BackupStatus = self.snapshot.scheduled
-        return ((status.last.map { [$0] } ?? []) + (status.elsewhere ?? [])).compactMap { last in
+        return ((status.last.map { [$0] } ?? []) + (status.elsewhere ?? [])).flatMap { last -> [String] in
             let all: [BackupName] = Set(last.stored.map(\.name) + [last.name]).compactMap { BackupName($0) }.sorted()
             var names: [String] = all.filter { $0.time >= start && $0.time <= end }.map { "\($0)" }
             // The status lists only the newest ones.
@@ -143,9 +151,17 @@ struct ErasureHandler: Sendable {
             {
                 names.insert("some before \(oldest)", at: 0)
             }
-            if names.isEmpty { return nil }
-            return "these backups of \(last.server) in \(last.store) may still have the values: "
-                + names.joined(separator: ", ")
+            let place: String = "backups of \(last.server) in \(last.store)"
+            var warnings: [String] = []
+            if !names.isEmpty {
+                warnings.append("these \(place) may still have the values: " + names.joined(separator: ", "))
+            }
+            // The state keeps the result of a transaction for an hour, and earlier versions have saved it.
+            if areKeys, let later = all.last(where: { $0.time > end && $0.time <= end + 3600 }) {
+                let time: String = RFC3339.format(second: later.time)
+                warnings.append("if Serai 0.6.0 or older wrote them, \(place) up to \(time) may have the values")
+            }
+            return warnings
         }
     }
 }

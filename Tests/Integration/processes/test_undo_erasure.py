@@ -220,6 +220,7 @@ def test_the_command_names_the_backups_that_have_it(folder):
         leaking = [file for file in files if SECRET in gzip.decompress(file.read_bytes())]
         assert leaking and all(file.name in said for file in leaking)
         assert files[0].name not in said and files[-1].name not in said
+        assert "if Serai 0.6.0 or older wrote them" in said
 
 
 def test_a_tight_disk_goes_on_and_a_tighter_one_is_named(folder):
