@@ -247,7 +247,7 @@ extension DNSServer {
         return job.responder.finish(draft)
     }
 
-    /// Asks a server. If that fails for a prepared query of another datacenter, its last answer is better than none.
+    /// Asks a server. If that fails or is slow for a prepared query of another datacenter, its last answer is better than none.
     private func forwardOrRepeat(_ job: Job, through forwarder: any RequestForwarder) async throws(ClusterError)
         -> [UInt8]
     {
@@ -256,20 +256,21 @@ extension DNSServer {
         }
         if !isFar { return try await self.answer(query: name, job, through: forwarder) }
         let (question, asked): (DNSQuestion, Instant) = (query.questions[0], SystemClock.now())
-        let answer: [UInt8]
-        do throws(ClusterError) {
-            answer = try await self.forward(job, through: forwarder)
-        } catch {
-            guard
-                let last = self.lastQueries.answer(
-                    to: question, for: job.asker.caller, oldest: job.rules.maximumStaleness, at: SystemClock.now())
-            else { throw error }
-            return job.responder.repeating(last, to: query, overTCP: job.overTCP)
+        let ask: @Sendable () async throws(ClusterError) -> [UInt8] = { () throws(ClusterError) in
+            let answer: [UInt8] = try await self.forward(job, through: forwarder)
+            if let code = DNSMessage.header(of: answer)?.responseCode, code != .serverFailure {
+                self.lastQueries.keep(answer, to: question, for: job.asker.caller, asked: asked)
+            }
+            return answer
         }
-        if let code = DNSMessage.header(of: answer)?.responseCode, code != .serverFailure {
-            self.lastQueries.keep(answer, to: question, for: job.asker.caller, asked: asked)
-        }
-        return answer
+        guard
+            let last = self.lastQueries.answer(
+                to: question, for: job.asker.caller, oldest: job.rules.maximumStaleness, at: asked)
+        else { return try await ask() }
+        // The task outlasts the wait, so that a slow server still renews the last answer.
+        let renewal: Task<[UInt8]?, Never> = Task { try? await ask() }
+        if case let answer?? = await within(LocalQuery.patience, { await renewal.value }) { return answer }
+        return job.responder.repeating(last, to: query, overTCP: job.overTCP)
     }
 
     /// A server executes the query. This agent does if the server is silent. It also does without a leader, because only it then knows

@@ -3,6 +3,7 @@
 
 import concurrent.futures
 import signal
+import time
 
 import pytest
 from datacenters import LINK_WARNINGS, NO_PATH, OPERATOR, UNREACHABLE, Datacenter, running
@@ -149,8 +150,14 @@ def test_rows_outlast_silence_but_not_the_link(folder):
         agent.post("/v1/query", {"Name": "never-asked", "Service": {"Service": "spare", "Failover": {"NearestN": 1}}})
         # Servers look for new queries once a second.
         stays(lambda: home.asks(far), lambda answer: answer.ok, seconds=3)
+        there.post("/v1/query", {"Name": "far", "Token": far.token(CATALOG).secret, "Service": {"Service": "web"}})
+        eventually(lambda: agent.dig("far.query.dc2.consul") == [LAN])
         there.send(signal.SIGSTOP)
         try:
+            # Nobody has noticed the silence yet, and a DNS client gives up long before.
+            began = time.monotonic()
+            assert agent.dig("far.query.dc2.consul") == [LAN]
+            assert time.monotonic() - began < 4
             home.sees(far, "failing")
             for node in home.nodes:
                 assert node.dig("web.service.dc2.consul") == node.dig("any-web.query.consul") == [LAN]
