@@ -73,6 +73,9 @@ public struct SelfCheck: Sendable {
                 if problem.code == .awaitsRemote { kind = .proxyAwaitsRemote }
                 return Trouble(kind, id, "\(name): \(problem.text)", services: [service, problem.service])
             }
+            if stream.drainsAtDeny {
+                troubles.append(Trouble(.proxyDrains, id, "\(name) runs no Wasm filter", services: [service]))
+            }
             // Envoy's own reason may name any service.
             troubles += stream.resources.filter { !$0.refusals.isEmpty }.map {
                 Trouble(.proxyIncomplete, id, "\(name) rejects its \($0.type)", services: [service])

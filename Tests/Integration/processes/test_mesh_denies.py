@@ -64,7 +64,9 @@ def test_only_allowed_callers_are_served(cluster, mesh, protocol, proxy, envoy_k
             scene = Scene(mesh, protocol, proxy, port)
         scene.is_exact = not drains
         scene.check()
-        assert ("runs no Wasm filter" in scene.node.serai("connect", "status").stdout) == drains
+        for command in (["connect", "status"], ["doctor"]):
+            done = scene.node.serai(*command, check=False)
+            assert ("runs no Wasm filter" in done.stdout + done.stderr) == drains
         faults = dice.sample(scene.faults + [None] * (STEPS - len(scene.faults)), STEPS)
         for fault in faults:
             scene.hold()

@@ -21,7 +21,7 @@ public struct Trouble: Sendable, Equatable, Codable {
         /// The client agent through which the caller's requests come; "" for none.
         case callerSlowed
         /// The id of the proxy.
-        case proxyRefused, proxyIncomplete, proxyAbsent, proxyOutdated, proxyAwaitsRemote
+        case proxyRefused, proxyIncomplete, proxyAbsent, proxyOutdated, proxyAwaitsRemote, proxyDrains
         /// The address of a server that a client agent can't call.
         case serverSilent
         /// Nothing.

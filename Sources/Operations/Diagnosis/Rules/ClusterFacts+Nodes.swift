@@ -195,6 +195,13 @@ extension ClusterFacts {
                 code: "proxy-unconfigured", headline: "Proxies wait for another datacenter or a peer on",
                 remedy: "Check the name of that datacenter or peer, and the link to it. If both are right, "
                     + "the agent's log says why it gets nothing from there.")
+        case .proxyDrains:
+            Advice(
+                code: "proxy-unconfigured", headline: "A deny ends streams only after Envoy's drain time on",
+                remedy:
+                    "Start Envoy 1.38 or later with a new bootstrap, and without LimitAS or MemoryDenyWriteExecute. "
+                    + Self.token("agent:read for that node, and service:read"),
+                command: "serai connect status -token-file operator.token")
         case .proxyAbsent:
             Advice(
                 code: "proxy-unconfigured", headline: "Registered proxies don't ask for their configuration on",
