@@ -16,7 +16,7 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
     public private(set) var exceptions: Set<String> = []
     /// The steps that decide on a request, by source or `*`. Nil if requests are not read.
     private var requests: [String: [String]]?
-    /// What each step that allows admits. Nil if requests are not read.
+    /// The requests that each allowing step admits. Nil if requests are not read.
     private var scopes: [String: PermissionScope]?
 
     public var marks: CallerMarks { self.revoked ?? CallerMarks(first: self.mark) }

@@ -4,6 +4,7 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import NIOTLS
+import Synchronization
 import Units
 
 /// Accepts connections from the mesh, identifies the calling service, checks whether it is allowed, and forwards the
@@ -29,12 +30,14 @@ struct InboundListener: Sendable {
                 guard let application = application.value else { return channel.close(promise: nil) }
                 self.connect(channel, to: application)
             }
-            if !self.ports.isEmpty {
+            if !self.ports.isEmpty || self.state.refusing.withLock({ !$0.isEmpty }) {
                 let reader = SNIHandler { result in
-                    if case .hostname(let name) = result, let port = PortName.port(in: name, of: credentials.identity) {
+                    if !self.ports.isEmpty, case .hostname(let name) = result,
+                        let port = PortName.port(in: name, of: credentials.identity)
+                    {
                         application.value = self.ports[port]
                     }
-                    return channel.eventLoop.makeSucceededVoidFuture()
+                    return self.awaitService(at: application.value, for: channel)
                 }
                 try channel.pipeline.syncOperations.addHandler(ByteToMessageHandler(reader))
             }
@@ -63,24 +66,37 @@ struct InboundListener: Sendable {
         }
     }
 
+    /// A caller tries another instance only if the handshake fails. So none begins while the service refuses connections.
+    private func awaitService(at address: ProxyDefinition.Address?, for channel: any Channel) -> EventLoopFuture<Void> {
+        guard let address, self.state.refusing.withLock({ $0.contains(address) }) else {
+            return channel.eventLoop.makeSucceededVoidFuture()
+        }
+        return self.dial(address, for: channel).map { $0.close(promise: nil) }
+    }
+
     private func connect(_ channel: any Channel, to address: ProxyDefinition.Address) {
+        self.dial(address, for: channel).whenSuccess { ProxyState.join(channel, $0) }
+    }
+
+    /// Closes the caller's channel if it fails.
+    private func dial(_ address: ProxyDefinition.Address, for channel: any Channel) -> EventLoopFuture<any Channel> {
         ClientBootstrap.relaying(on: channel.eventLoop).channelInitializer { application in
             application.eventLoop.makeCompletedFuture {
                 try application.pipeline.syncOperations.addHandler(RelayEnd())
             }
-        }.connect(to: address).whenComplete { result in
-            switch result {
-            case .success(let application) where application.localAddress == application.remoteAddress:
-                // Nothing listens there, and Linux has connected the socket to itself.
-                application.close(promise: nil)
-                channel.close(promise: nil)
-            case .success(let application): ProxyState.join(channel, application)
-            case .failure(let error):
-                self.state.logger.debug(
-                    "could not connect to the service",
-                    metadata: ["address": "\(address)", "reason": "\(error)"])
-                channel.close(promise: nil)
+        }.connect(to: address).flatMapThrowing { (application: any Channel) -> any Channel in
+            if application.localAddress != application.remoteAddress { return application }
+            // Nothing listens there, and Linux has connected the socket to itself.
+            application.close(promise: nil)
+            throw ChannelError.eof
+        }.always { result in
+            guard case .failure(let error) = result else {
+                return self.state.refusing.withLock { _ = $0.remove(address) }
             }
+            self.state.refusing.withLock { _ = $0.insert(address) }
+            self.state.logger.debug(
+                "could not connect to the service", metadata: ["address": "\(address)", "reason": "\(error)"])
+            channel.close(promise: nil)
         }
     }
 }

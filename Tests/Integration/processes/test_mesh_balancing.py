@@ -1,4 +1,4 @@
-# takes: 65 s
+# takes: 100 s
 # needs: envoy 1.36.4
 """Envoy avoids a broken instance whose health checks pass, and keeps a user at one instance."""
 
@@ -7,6 +7,7 @@ import urllib.request
 
 import pytest
 from harness import eventually
+from latency import distant_services
 
 ENVOY_VERSION = "1.36.4"
 #: Nobody checks such a sidecar, so it stays in the catalog when it is dead.
@@ -62,24 +63,27 @@ def test_one_of_two_is_ejected_beside_a_failover_target_but_errors_cause_no_fail
 
 def test_connections_avoid_a_dead_service_behind_a_living_sidecar(mesh):
     mesh.allow("web", "shop")
-    _, two = [mesh.service("shop", mesh.cluster.agent(2), id=id, Connect=UNCHECKED) for id in ("one", "two")]
-    web = mesh.service("web", mesh.cluster.agent(1), upstreams=["shop"])
-    eventually(lambda: set(texts(web)), lambda found: found == {"one", "two"})
-    two.workload.stop()
-    eventually(lambda: texts(web, 20), lambda found: set(found) == {"one"})
-    assert two.envoy.stat("local_app.outlier_detection.ejections_enforced_total") > 0
-    two.workload.start()
-    eventually(lambda: two.envoy.stat("local_app.outlier_detection.ejections_active") == 0, seconds=5)
+    with distant_services(mesh) as start:
+        _, two = [start("shop", mesh.cluster.agent(2), id=id, Connect=UNCHECKED) for id in ("one", "two")]
+        web = mesh.service("web", mesh.cluster.agent(1), upstreams=["shop"])
+        eventually(lambda: set(texts(web, 10)), lambda found: found == {"one", "two"})
+        two.workload.stop()
+        assert set(texts(web, 20)) == {"one"}
+        two.workload.start()
+        eventually(lambda: "two" in texts(web, 5), seconds=30)
 
 
 def test_sidecars_that_restart_in_turn_lose_no_request(mesh, shop):
     web, one, two = shop
+    assert set(texts(web, 300)) == {"one", "two"}
+    # In the second round, the other instance is still ejected.
     for restarted, other in [(one, two), (two, one)]:
-        # In the second round, the other instance is still ejected.
-        assert set(texts(web, 300)) <= {"one", "two"}
         restarted.envoy.process.kill()
         assert set(texts(web, 16)) == {other.id}
         mesh.sidecar(restarted).wait()
+        assert set(texts(web, 300)) <= {"one", "two"}
+    eventually(lambda: not web.envoy.stat("outlier_detection.ejections_active"), seconds=45)
+    assert set(texts(web, 300)) == {"one", "two"}
 
 
 def test_an_instance_that_hangs_is_ejected(mesh, shop):

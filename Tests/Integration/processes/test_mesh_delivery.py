@@ -1,4 +1,4 @@
-# takes: 120 s
+# takes: 160 s
 # needs: envoy, envoy 1.37.0
 """A call reaches a healthy instance of the service that was meant, as it was sent."""
 
@@ -15,8 +15,15 @@ import pytest
 from harness import PRODUCTION, eventually, find_envoy, free_port, request, run, stays
 from harness.waiting import SEED
 from harness.workloads import Handler
+from latency import distant_services
 
 SETTING = PRODUCTION.sized(servers=1, agents=1)
+
+
+@pytest.fixture
+def distant(mesh):
+    with distant_services(mesh) as start:
+        yield start
 
 
 def pair(mesh, **options):
@@ -81,7 +88,7 @@ def test_requests_go_around_programs_that_restart_in_turn(mesh, has_empty_failov
     ("protocol", "stopping"),
     [("http", "outside"), ("tcp", "outside"), ("http", "sidecar"), ("tcp", "sidecar"), ("tcp", "program")],
 )
-def test_calls_reach_an_ejected_instance_when_the_other_one_refuses_connections(cluster, mesh, protocol, stopping):
+def test_calls_reach_an_ejected_instance_when_the_other_one_refuses(cluster, mesh, distant, protocol, stopping):
     mesh.write({"Kind": "service-defaults", "Name": "api", "Protocol": protocol})
     mesh.allow("web", "api")
     web = mesh.service("web", upstreams=["api"])
@@ -95,7 +102,8 @@ def test_calls_reach_an_ejected_instance_when_the_other_one_refuses_connections(
         judge = mesh.gateway("terminating", "exit", services=["api"])
     else:
         unchecked = {"SidecarService": {"Checks": [{"Name": "none", "TTL": "1h", "Status": "passing"}]}}
-        instances = [mesh.service("api", id=name, Check=None, Connect=unchecked) for name in names]
+        start = distant if stopping == "program" else mesh.service
+        instances = [start("api", id=name, Check=None, Connect=unchecked) for name in names]
         programs = [one.workload for one in instances]
 
     def calls():
@@ -116,12 +124,26 @@ def test_calls_reach_an_ejected_instance_when_the_other_one_refuses_connections(
         mesh.sidecar(instances[0]).wait()
     else:
         programs[0].start()
-    if stopping == "program":
-        eventually(lambda: not instances[0].envoy.stat("local_app.outlier_detection.ejections_active"))
     stop(1)
-    answers = calls()
-    # A sidecar accepts the connection that finds its program dead. It does so again every 250 ms.
-    assert answers.count("api-0") >= len(answers) - 3 * (stopping == "program"), answers
+    assert set(calls()) == {"api-0"}
+
+
+@pytest.mark.parametrize("caller_is_envoy", [True, False])
+@pytest.mark.parametrize("is_envoy", [True, False])
+def test_rare_connections_go_around_a_program_that_is_down(mesh, distant, is_envoy, caller_is_envoy):
+    mesh.allow("web", "db")
+    one, two = (distant("db", id=name, Check=None, envoy=is_envoy) for name in ("one", "two"))
+    web = mesh.service("web", upstreams=["db"], envoy=caller_is_envoy)
+    eventually(lambda: {web.call("db").text for _ in range(9)}, {"one", "two"}.__eq__)
+    for stopped, other in [(one, two), (two, one)]:
+        stopped.workload.stop()
+        answers = []
+        for _ in range(10):
+            answers.append(web.call("db").text)
+            time.sleep(0.3)
+        # The built-in proxy connects only for a caller that it has admitted, and so learns it from the first one.
+        assert answers.count(other.id) >= len(answers) - (not is_envoy), answers
+        stopped.workload.start()
 
 
 def test_connections_fail_over_while_all_instances_refuse_them_and_return_soon(mesh):
@@ -143,12 +165,12 @@ def test_connections_fail_over_while_all_instances_refuse_them_and_return_soon(m
 def test_requests_reach_a_running_program_whichever_others_fail(mesh):
     mesh.use_http()
     mesh.allow("web", "api")
-    instances = [mesh.service("api", id=f"api-{number}", Check=None) for number in range(3)]
+    instances = [mesh.service("api", id=f"api-{number}", Check=None) for number in range(4)]
     web = mesh.service("web", upstreams=["api"])
     eventually(lambda: {web.call("api").text for _ in range(9)}, lambda seen: seen == {one.id for one in instances})
     dice, running = random.Random(SEED), instances
     for _ in range(6):
-        before, running = running, dice.sample(instances, dice.randint(1, 2))
+        before, running = running, dice.sample(instances, dice.randint(1, 3))
         for one in instances:
             if one in running and one not in before:
                 one.workload.start()
@@ -156,9 +178,7 @@ def test_requests_reach_a_running_program_whichever_others_fail(mesh):
                 one.workload.stop()
                 eventually(lambda one=one: not one.envoy.stat("cluster.local_app.upstream_cx_active"))
         answers = [web.call("api", "/", "POST", body="order").text for _ in range(40)]
-        # A running program may be ejected until five attempts have failed at each stopped one. A request has nine.
-        failures = len(instances) - len(running) - 1
-        assert set(answers[failures:]) <= {one.id for one in running}, answers
+        assert set(answers) <= {one.id for one in running}, answers
 
 
 def test_only_a_route_that_asks_for_it_repeats_a_request_after_a_reset(mesh):
@@ -311,6 +331,20 @@ def test_the_built_in_proxy_keeps_its_neighbors_while_the_agent_is_away(mesh):
     stays(lambda: web.call("api").ok, seconds=3)
     mesh.healthy("api")
     api.node.put("/v1/agent/service/deregister/api")
+    eventually(lambda: not request(f"http://127.0.0.1:{web.upstreams['api']}/").ok)
+
+
+def test_the_built_in_proxy_drops_a_neighbor_that_returns_as_critical(mesh):
+    mesh.allow("web", "api")
+    api = mesh.service("api", envoy=False)
+    web = mesh.service("web", envoy=False, upstreams=["api"])
+    web.reaches("api")
+    api.node.serai("leave")
+    eventually(lambda: not mesh.cluster.any_server().get("/v1/health/connect/api"))
+    api.node.stop()
+    api.node.start()
+    check = {"Name": "broken", "ServiceID": "api", "TTL": "1h"}
+    eventually(lambda: api.node.ask("/v1/agent/check/register", "PUT", check).ok)
     eventually(lambda: not request(f"http://127.0.0.1:{web.upstreams['api']}/").ok)
 
 

@@ -127,7 +127,7 @@ struct ChainTests {
         // As in Consul, an inverted test of a value needs the header.
         #expect(debug.headers.map(\.treatMissingHeaderAsEmpty) == [false, false, false])
         #expect(debug.queryParameters.map(\.name) == ["trace", "q"])
-        #expect(routes[2].route.retryPolicy.numRetries.value == 8)
+        #expect(routes[2].route.retryPolicy.numRetries.value == 20)
     }
 
     @Test func aRouteHasTheTimeLimitsOfTheServiceThatItLeadsTo() throws {

@@ -17,7 +17,7 @@ struct DefaultsTests {
             let policy = route.route.retryPolicy
             #expect(policy.retryHostPredicate.map(\.name) == ["envoy.retry_host_predicates.previous_hosts"])
             #expect(policy.hostSelectionRetryMaxAttempts > 1)
-            #expect(policy.numRetries.value == 8)
+            #expect(policy.numRetries.value == 20)
         }
         let cluster = try sidecar(.http).resources().read(.cluster, apiCluster, as: EnvoyCluster.self)
         #expect(cluster.circuitBreakers.thresholds.map(\.maxRetries.value) == [.max])

@@ -21,9 +21,11 @@ extension ProxySnapshot {
         let roots: String = spoken.isHTTP ? MeshName.roots(of: export?.peer) : entrance.secret
         var chain = EnvoyFilterChain()
         chain.name = name + MeshName.markSeparator + marks.latest
-        chain.transportSocket = try EnvoyTransportSocket(
-            EnvoyDownstreamTlsContext(
-                fromMesh: self.settings.mesh.incomingTLS, protocol: spoken, leaf: leaf, roots: roots))
+        var tls = EnvoyDownstreamTlsContext(
+            fromMesh: self.settings.mesh.incomingTLS, protocol: spoken, leaf: leaf, roots: roots)
+        // A terminating gateway tries the other instances itself.
+        if !spoken.isHTTP, self.registration.kind == .sidecar { tls.awaitService() }
+        chain.transportSocket = try EnvoyTransportSocket(tls)
         if spoken.isHTTP { return chain }
         var revocation = EnvoyFilter()
         (revocation.name, revocation.configDiscovery) =

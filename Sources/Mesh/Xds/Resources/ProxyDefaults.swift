@@ -25,8 +25,9 @@ enum ProxyDefaults {
     /// Envoy retries only three requests at a time by default, and lets the others fail.
     static let unlimited = UInt32.max
     /// How often a request is repeated that no program has seen. The only running instance may still be ejected from its last
-    /// restart. Five failures eject the stopped one too, and the remaining attempts outlast the moment in which Envoy applies that.
-    static let retries: UInt32 = 8
+    /// restart, and gets calls again once the stopped ones are ejected too. That takes five failures each: 15 for three of them. The
+    /// remaining attempts outlast the moment in which Envoy applies that.
+    static let retries: UInt32 = 20
     /// The same for a route that repeats processed requests too, and names no number.
     static let retriesOfResponses: UInt32 = 2
     /// How often Envoy picks again if a retry gets an instance that was already tried. By default it picks only once,
@@ -53,7 +54,8 @@ enum ProxyDefaults {
     /// the number of ejections in a row.
     static let ejectionTime: Nanoseconds = .seconds(10)
     static let shortEjectionTime: Nanoseconds = .seconds(1)
-    /// So many failed connections in a row eject an instance of a TCP service. Its sidecar refuses them only for a moment.
+    /// So many failed connections in a row eject an instance of a TCP service. So the attempts of one connection can eject
+    /// eight.
     static let failedConnections: UInt32 = 2
     /// Envoy refuses endpoints with more priorities.
     static let priorities: Int = 128
@@ -131,7 +133,7 @@ extension EnvoyRetryPolicy {
         policy.hostSelectionRetryMaxAttempts = ProxyDefaults.draws
         // The first retries go to other instances, so there is no reason to wait. Each pause may be twice as long as the last.
         policy.retryBackOff.baseInterval = Google_Protobuf_Duration(.milliseconds(1))
-        policy.retryBackOff.maxInterval = Google_Protobuf_Duration(.milliseconds(100))
+        policy.retryBackOff.maxInterval = Google_Protobuf_Duration(.milliseconds(25))
         return policy
     }
 
