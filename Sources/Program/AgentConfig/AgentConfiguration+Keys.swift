@@ -201,7 +201,7 @@ enum ConfigurationKeys {
             .choice(
                 \.syslogFacility, "a facility such as LOCAL0 or DAEMON",
                 parse: { $0.isEmpty ? .local0 : .init(rawValue: $0.lowercased()) }
-            ).lenient(unless: "enable_syslog"),
+            ),
             default: "`LOCAL0`", "facility of these lines"),
         .used(
             "pid_file", .optionalText(\.pidFile), "file with the process id while the agent runs",
@@ -390,7 +390,7 @@ enum ConfigurationKeys {
             "disable_coordinates", .negatedFlag(\.hasCoordinates), default: "false",
             "this node measures no round-trip times and serves no coordinates"),
         .used(
-            "peering.enabled", .lenientFlag(\.allowsPeering), default: "true",
+            "peering.enabled", .flag(\.allowsPeering), default: "true",
             "with `false`, this server makes no peerings and has no connections to peers"),
         .used(
             "disable_http_unprintable_char_filter", .negatedFlag(\.http.refusesUnprintablePaths), default: "false",
@@ -432,7 +432,7 @@ enum ConfigurationKeys {
             "how often a check's output is written to the Raft log if only the output changed; from 5m on only if no server accepts it "
                 + "otherwise; 0s: at once"),
         .used(
-            "check_deregister_interval_min", .lowerLimit(\.local.minimumDeregisterAfter).lenient(), default: "1m",
+            "check_deregister_interval_min", .lowerLimit(\.local.minimumDeregisterAfter), default: "1m",
             "a shorter `deregister_critical_service_after` is raised to this"),
         .used(
             "catalog_wait", .duration(\.local.catalogWait), default: "5s",

@@ -170,8 +170,7 @@ extension AgentConfiguration {
     /// Stores the value of each key whose row names a property.
     private mutating func readDeclaredKeys(_ reader: ConfigurationReader, _ machine: Machine) {
         for key in ConfigurationKeys.all {
-            guard let strict = key.setting else { continue }
-            let setting: ConfigurationSetting = ConfigurationKeys.wasIgnored(key.path) ? strict.lenient() : strict
+            guard let setting = key.setting else { continue }
             for path in [key.alias, key.path].compactMap({ $0 }) {
                 self.attempt { try setting.store(.init(reader: reader, key: path, machine: machine), &$0) }
             }

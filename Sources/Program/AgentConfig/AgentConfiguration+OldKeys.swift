@@ -6,8 +6,6 @@ struct OldConfigurationKey: Sendable {
     var note = ""
     /// The type of a value that counts as if it stood at the new key of the same file. Nil for a key with a row of its own.
     var shape: ConfigurationShape?
-    /// Released versions have ignored this key with any value. So a wrong value is only a warning.
-    var wasIgnored = false
 
     var advice: String { "\(self.path) is an old name: use \(self.newer)\(self.note)" }
 }
@@ -24,17 +22,17 @@ extension ConfigurationKeys {
                 shape: .text),
             .init(path: "acl_default_policy", newer: "acl.default_policy", note: turnsNothingOn, shape: .text),
             .init(path: "acl_down_policy", newer: "acl.down_policy", shape: .text),
-            .init(path: "acl_ttl", newer: "acl.token_ttl", shape: .duration, wasIgnored: true),
+            .init(path: "acl_ttl", newer: "acl.token_ttl", shape: .duration),
             .init(
-                path: "acl_enable_key_list_policy", newer: "acl.enable_key_list_policy", shape: .flag, wasIgnored: true),
+                path: "acl_enable_key_list_policy", newer: "acl.enable_key_list_policy", shape: .flag),
             .init(path: "acl_master_token", newer: "acl.tokens.initial_management", note: turnsNothingOn, shape: .text),
             .init(
                 path: "acl_token", newer: "acl.tokens.default",
-                note: "; every request without a token gets the permissions of this one", shape: .text, wasIgnored: true
+                note: "; every request without a token gets the permissions of this one", shape: .text
             ),
-            .init(path: "acl_agent_token", newer: "acl.tokens.agent", shape: .text, wasIgnored: true),
+            .init(path: "acl_agent_token", newer: "acl.tokens.agent", shape: .text),
             .init(path: "acl_agent_master_token", newer: "acl.tokens.agent_recovery", shape: .text),
-            .init(path: "acl_replication_token", newer: "acl.tokens.replication", shape: .text, wasIgnored: true),
+            .init(path: "acl_replication_token", newer: "acl.tokens.replication", shape: .text),
             .init(
                 path: "enable_acl_replication", newer: "acl.enable_token_replication",
                 note: "; it has no effect, because \(noFederation)", shape: .any),
@@ -43,10 +41,10 @@ extension ConfigurationKeys {
             .init(path: "start_join", newer: "retry_join"),
             .init(path: "recursor", newer: "recursors", shape: .texts),
             .init(path: "http_api_response_headers", newer: "http_config.response_headers", shape: .textMap),
-            .init(path: "statsd_addr", newer: "telemetry.statsd_address", shape: .text, wasIgnored: true),
-            .init(path: "statsite_prefix", newer: "telemetry.metrics_prefix", shape: .text, wasIgnored: true),
-            .init(path: "dogstatsd_addr", newer: "telemetry.dogstatsd_addr", shape: .text, wasIgnored: true),
-            .init(path: "dogstatsd_tags", newer: "telemetry.dogstatsd_tags", shape: .texts, wasIgnored: true),
+            .init(path: "statsd_addr", newer: "telemetry.statsd_address", shape: .text),
+            .init(path: "statsite_prefix", newer: "telemetry.metrics_prefix", shape: .text),
+            .init(path: "dogstatsd_addr", newer: "telemetry.dogstatsd_addr", shape: .text),
+            .init(path: "dogstatsd_tags", newer: "telemetry.dogstatsd_tags", shape: .texts),
             .init(path: "ui", newer: "ui_config.enabled"),
             .init(path: "ui_content_path", newer: "ui_config.content_path"),
             .init(path: "verify_incoming_https", newer: "tls.https.verify_incoming"),
@@ -70,19 +68,5 @@ extension OldConfigurationKey {
         let alias = ConfigurationKeys.all.first { $0.path == self.newer }?.alias
         if let alias, layer.value(at: alias) != nil { return layer }
         return ConfigurationValue.nested(self.newer, value).merged(with: layer)
-    }
-}
-
-extension ConfigurationKeys {
-    /// The keys and blocks that a released version ignored, and that have an effect now.
-    private static let formerlyIgnored: [String] = [
-        "advertise_addr_wan", "advertise_addr_wan_ipv4", "advertise_addr_wan_ipv6", "advertise_reconnect_timeout",
-        "auto_encrypt.allow_tls", "limits.request_limits", "limits.rpc_max_burst", "limits.rpc_rate", "node_id",
-        "ports.expose_max_port", "ports.expose_min_port", "ports.serf_lan", "translate_wan_addrs",
-    ]
-
-    /// True if a mistake at this path is only a warning, because the files of a released version must still load.
-    static func wasIgnored(_ path: String) -> Bool {
-        self.formerlyIgnored.contains { path == $0 || path.hasPrefix($0 + ".") }
     }
 }

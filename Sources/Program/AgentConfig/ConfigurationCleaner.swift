@@ -31,7 +31,6 @@ struct ConfigurationCleaner {
     }
 
     private mutating func lose(_ path: String, _ problem: AgentConfigurationError) {
-        if ConfigurationKeys.wasIgnored(path) { return self.warnings.append("\(problem); it has no effect") }
         self.problems.append(problem)
         self.lost.append(path)
     }
@@ -103,11 +102,7 @@ struct ConfigurationCleaner {
             let value = try self.value(field.value, shape, path: path)
             self.renamed.append((old, value, place))
         } catch {
-            if old.wasIgnored {
-                self.warnings.append("\(error); it has no effect")
-            } else {
-                self.lose(old.newer, error)
-            }
+            self.lose(old.newer, error)
         }
         return true
     }
@@ -123,7 +118,6 @@ struct ConfigurationCleaner {
         let prefix = path.isEmpty ? "" : path + "."
         let near = ConfigurationKeys.nearest(to: field.name.lowercased(), among: keys.names).map { prefix + $0 }
         let problem: AgentConfigurationError = .unknownKey(key: prefix + field.name, nearest: near, place: place)
-        if ConfigurationKeys.wasIgnored(path) { return self.lose(path, problem) }
         self.problems.append(problem)
         if let near { self.lost.append(near) }
     }

@@ -33,21 +33,6 @@ struct ConfigurationSetting: Sendable {
             },
             complaint: { rule?.complaint($0[keyPath: property]) })
     }
-
-    /// Warns of an unreadable value, and keeps the default. For keys that a released version ignored: its files must still load.
-    /// - Parameter flag: a key that turns the feature on. Then the value is an error.
-    func lenient(unless flag: String? = nil) -> Self {
-        Self(
-            shape: self.shape,
-            store: { input, configuration throws(AgentConfigurationError) in
-                do throws(AgentConfigurationError) {
-                    try self.store(input, &configuration)
-                } catch {
-                    if let flag, input.reader.flag(flag) == true { throw error }
-                    configuration.warnings.append("\(error); it has no effect")
-                }
-            }, complaint: self.complaint)
-    }
 }
 
 // MARK: flags and numbers
@@ -55,15 +40,6 @@ struct ConfigurationSetting: Sendable {
 extension ConfigurationSetting {
     static func flag(_ property: Property<Bool>) -> Self {
         self.reading(.flag, property) { $0.reader.flag($0.key) }
-    }
-
-    /// A `lenient` flag. It has no shape, because a wrong shape is always an error.
-    static func lenientFlag(_ property: Property<Bool>) -> Self {
-        self.reading(.any, property) { input throws(AgentConfigurationError) -> Bool? in
-            if let value = input.reader.flag(input.key) { return value }
-            if case .some = input.reader.tree.value(at: input.key) { throw input.invalid("must be true or false") }
-            return nil
-        }.lenient()
     }
 
     /// The property says the opposite of the key.
@@ -272,7 +248,7 @@ extension ConfigurationSetting {
             shape: .text,
             store: { input, configuration throws(AgentConfigurationError) in
                 guard let text = input.reader.text(input.key), !text.isEmpty else { return }
-                // Earlier versions ignored the key, so a machine without such an address must still start.
+                // Machines share their files, so one without such an address must still start.
                 let found: [String] = ((try? input.addresses()) ?? []).filter {
                     IPAddress($0) != nil && (tag == "wan" || $0.contains(":") == tag.hasSuffix("6"))
                 }

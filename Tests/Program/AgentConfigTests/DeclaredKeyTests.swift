@@ -30,10 +30,9 @@ struct DeclaredKeyTests {
             complaint("-dev", "-hcl", "raft_snapshot_threshold = 1") == "raft.snapshot_threshold: must be at least 16")
     }
 
-    @Test(arguments: [("check_deregister_interval_min", "0s"), ("syslog_facility", "LOCAL9")])
-    func aValueThatAReleaseIgnoredIsOnlyAWarning(key: String, value: String) throws {
-        let warnings = try load("-dev", "-hcl", "\(key) = \"\(value)\"").warnings
-        #expect(warnings.contains { $0.contains(key) })
+    @Test func aMinimumOfZeroIsNamed() throws {
+        let warnings: [String] = try load("-dev", "-hcl", #"check_deregister_interval_min = "0s""#).warnings
+        #expect(warnings.contains { $0.contains("check_deregister_interval_min") })
     }
 
     @Test func syslogNeedsAKnownFacility() {

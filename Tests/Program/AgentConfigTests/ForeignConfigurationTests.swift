@@ -30,7 +30,7 @@ struct ForeignConfigurationTests {
     @Test func peeringCanBeTurnedOff() throws {
         #expect(try load("-dev").allowsPeering)
         #expect(try !load("-dev", "-hcl", "peering { enabled = false }").allowsPeering)
-        #expect(try load("-dev", "-hcl", "peering { enabled = 1 }").warnings.count == 1)
+        #expect(complaint("-dev", "-hcl", "peering { enabled = 1 }").contains("peering.enabled"))
     }
 
     @Test func aClientAgentTakesTheSameKeys() throws {

@@ -53,12 +53,12 @@ struct OldKeyTests {
         #expect(try !self.made(#"acl_datacenter = "" acl_default_policy = "deny""#).access.isEnabled)
     }
 
-    @Test func aWrongValueIsRefusedUnlessReleasedVersionsTookIt() throws {
+    @Test func aWrongValueIsRefused() {
         #expect(
             complaint("-dev", "-hcl", #"acl_default_policy = "no""#)
                 == "-hcl:1:1: acl.default_policy: must be allow or deny, not no")
         #expect(complaint("-dev", "-hcl", "acl_datacenter = 1").hasSuffix("must be text, not a whole number"))
-        #expect(try self.made("acl_ttl = 30").warnings.last?.hasSuffix("not a whole number; it has no effect") == true)
+        #expect(complaint("-dev", "-hcl", "acl_ttl = 30").hasSuffix("not a whole number"))
     }
 
     @Test func oldKeysWithARowOfTheirOwnAreWarnedOfToo() throws {

@@ -28,9 +28,8 @@ import VaultCA
         #expect(try load("-dev", "-hcl", self.block(keys + #", private_key_bits = "384""#)).meshVault != nil)
         let wrong = self.block(keys + #", private_key_bits = "7""#)
         #expect(complaint("-dev", "-hcl", wrong).contains("PrivateKeyBits: must be one of"))
-        // Released versions have ignored these keys with any value.
-        let released = self.block(#"private_key_bits = "256""#, provider: "consul") + #" ports { serf_lan = "8301" }"#
-        #expect(try load("-dev", "-hcl", released).warnings.count == 2)
+        let builtIn: String = self.block(#"private_key_bits = "256""#, provider: "consul")
+        #expect(try load("-dev", "-hcl", builtIn).warnings.count == 1)
     }
 
     @Test func aLoginIsReadFromItsBlocks() throws {

@@ -1,18 +1,18 @@
 import AgentConfig
 import Testing
 
-@Suite struct FormerlyIgnoredKeyTests {
-    /// All keys that 0.4.0 accepted without effect. None ever leaves this list.
+@Suite struct IgnoredKeyTests {
+    /// Keys of Consul that take any value.
     static let keys = """
-        ports.serf_lan ports.serf_wan encrypt encrypt_verify_incoming encrypt_verify_outgoing disable_keyring_file
+        ports.serf_wan encrypt encrypt_verify_incoming encrypt_verify_outgoing disable_keyring_file
         serf_lan serf_wan serf_lan_allowed_cidrs serf_wan_allowed_cidrs gossip_lan.gossip_nodes
         gossip_lan.gossip_interval gossip_lan.probe_interval gossip_lan.probe_timeout gossip_lan.suspicion_mult
         gossip_lan.retransmit_mult gossip_wan.gossip_nodes gossip_wan.gossip_interval gossip_wan.probe_interval
         gossip_wan.probe_timeout gossip_wan.suspicion_mult gossip_wan.retransmit_mult reconnect_timeout_wan
-        advertise_reconnect_timeout rejoin_after_leave ports.expose_min_port ports.expose_max_port
+        rejoin_after_leave
         performance.rpc_hold_timeout performance.grpc_keepalive_interval performance.grpc_keepalive_timeout
         performance.enable_xds_load_balancing limits.rpc_max_conns_per_client limits.rpc_client_timeout
-        limits.https_handshake_timeout limits.rpc_rate limits.rpc_max_burst limits.request_limits dns_config.use_cache
+        limits.https_handshake_timeout dns_config.use_cache
         dns_config.cache_max_age dns_config.prefer_namespace telemetry.disable_per_tenancy_usage_metrics
         reporting.license license_path autopilot.disable_upgrade_migration autopilot.redundancy_zone_tag
         autopilot.upgrade_version_tag http_config.use_cache http_config.max_header_bytes http_config.read_timeout
@@ -34,9 +34,9 @@ import Testing
         snapshot_agent.backup_destinations.azure_blob_storage snapshot_agent.backup_destinations.google_storage
         snapshot_agent.aws_storage.s3_static_snapshot_name snapshot_agent.aws_storage.s3_canned_acl
         auto_config.authorization.static.allow_reuse acl.policy_ttl acl.role_ttl acl.enable_token_replication
-        connect.enable_mesh_gateway_wan_federation peering.enabled peering.test_allow_peer_registrations
-        advertise_addr_wan advertise_addr_wan_ipv4 advertise_addr_wan_ipv6 retry_interval_wan retry_max_wan
-        translate_wan_addrs primary_datacenter primary_gateways_interval acl.msp_disable_bootstrap
+        connect.enable_mesh_gateway_wan_federation peering.test_allow_peer_registrations
+        retry_interval_wan retry_max_wan
+        primary_datacenter primary_gateways_interval acl.msp_disable_bootstrap
         acl.tokens.managed_service_provider connect.test_ca_leaf_root_change_spread ae_interval check_reap_interval
         consul.coordinate consul.raft consul.server sync_coordinate_interval_min sync_coordinate_rate_target
         segment_limit segment_name_limit acl_disabled_ttl revision version version_prerelease version_metadata
@@ -47,11 +47,11 @@ import Testing
         tls.internal_rpc.verify_incoming tls.internal_rpc.verify_outgoing tls.internal_rpc.verify_server_hostname
         tls.internal_rpc.tls_cipher_suites tls.internal_rpc.tls_min_version tls.internal_rpc.use_auto_cert
         tls.defaults.verify_outgoing tls.defaults.verify_server_hostname tls.https.verify_outgoing verify_incoming_rpc
-        verify_outgoing verify_server_hostname server_name auto_encrypt.tls auto_encrypt.allow_tls tls.grpc.ca_path
+        verify_outgoing verify_server_hostname server_name auto_encrypt.tls tls.grpc.ca_path
         tls.grpc.verify_outgoing tls.grpc.verify_server_hostname tls.grpc.tls_cipher_suites tls.grpc.tls_min_version
         tls.defaults.tls_cipher_suites tls.https.tls_cipher_suites tls_cipher_suites tls_prefer_server_cipher_suites
         disable_remote_exec ui_dir ui_config.dir ui_config.metrics_provider_files
-        ui_config.metrics_provider_options_json enable_debug node_id ports.rpc addresses.rpc disable_host_node_id
+        ui_config.metrics_provider_options_json enable_debug ports.rpc addresses.rpc disable_host_node_id
         disable_update_check disable_anonymous_signature disable_kv_key_validation discovery_max_stale
         use_streaming_backend rpc.enable_streaming cache.entry_fetch_max_burst cache.entry_fetch_rate
         server_rejoin_age_max raft_protocol protocol raft_snapshot_interval raft_logstore.backend
@@ -71,10 +71,9 @@ import Testing
 
     @Test(arguments: [
         "advertise_reconnect_timeout", "translate_wan_addrs", "limits.request_limits.mode",
-        "limits.request_limits.other",
+        "limits.request_limits.other", "peering.enabled", "syslog_facility", "check_deregister_interval_min",
     ])
-    func anUnusableValueIsNamed(key: String) throws {
-        let warnings = try load("-dev", "-hcl", self.hcl(key, #""1d""#)).warnings
-        #expect(warnings.contains { $0.contains(key) && $0.hasSuffix("it has no effect") })
+    func anUnusableValueOfAKeyWithAnEffectIsRefused(key: String) {
+        #expect(complaint("-dev", "-hcl", self.hcl(key, #""1d""#)).contains(key))
     }
 }
