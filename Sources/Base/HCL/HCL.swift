@@ -44,15 +44,7 @@ public enum HCLDocument {
             ahead.skipBlanks()
             if ahead.current == UInt8(ascii: "{") { return try self.json(cursor, limits) }
             var parser = HCLParser(cursor, limits)
-            do throws(HCLError) {
-                return try parser.document()
-            } catch {
-                // Released versions took an indented word as a line of its heredoc. Files that rely on this stay valid.
-                var released = HCLParser(cursor, limits)
-                released.takesIndentedEnds = false
-                guard parser.hasMetIndentedEnd, let document = try? released.document() else { throw error }
-                return document
-            }
+            return try parser.document()
         }
     }
 

@@ -111,16 +111,14 @@ extension HCLParser {
         guard self.cursor.accept(UInt8(ascii: "\n")) else {
             throw self.cursor.error("\(self.cursor.here) after the heredoc's word", expected: "the end of the line")
         }
-        let mayIndent = isIndented || self.takesIndentedEnds
         var lines: [ArraySlice<UInt8>] = []
         while self.cursor.current != nil {
             let line = self.line()
-            let indent = line.prefix { mayIndent && ($0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t")) }
+            let indent = line.prefix { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
             var rest = line[indent.endIndex...]
             if rest.last == UInt8(ascii: "\r") { rest = rest.dropLast() }
             if rest.elementsEqual(marker) {
                 if isIndented { return Self.joined(lines, without: indent) }
-                self.hasMetIndentedEnd = self.hasMetIndentedEnd || !indent.isEmpty
                 return Self.joined(lines, without: []) + String(decoding: indent, as: UTF8.self)
             }
             lines.append(line)

@@ -3,9 +3,6 @@ struct HCLParser {
     var cursor: Cursor
     private let depth: Int
     private let refusesRepeats: Bool
-    /// False to take an indented word as a line of a heredoc that begins with a plain `<<`.
-    var takesIndentedEnds = true
-    var hasMetIndentedEnd = false
 
     init(_ cursor: Cursor, _ limits: HCLDocument.Limits) {
         self.cursor = cursor

@@ -38,7 +38,7 @@ private func json(_ text: String, _ syntax: HCLDocument.Syntax = .hcl) -> String
             ("a = <<EOF\none\n  two\nEOF\nb = 1", #"{"a":"one\u000a  two\u000a","b":1}"#),
             ("a = <<EOF\nEOF\n", #"{"a":""}"#),
             ("a = <<-EOF \t\n  one\n  EOF\n", #"{"a":"one\u000a"}"#),
-            ("a = <<EOF\n EOF\nEOF", #"{"a":" EOF\u000a"}"#),
+            ("a = <<EOF\n EOF\n", #"{"a":" "}"#),
             ("a {\n  b = <<E\n  one\n  E\n}\nc = <<E\nE", #"{"a":{"b":"  one\u000a  "},"c":""}"#),
             ("a = <<-EOF\n    one\n      two\n    EOF\n", #"{"a":"one\u000a  two\u000a"}"#),
             ("a = <<-EOF\n  one\n    two\n    EOF\n", #"{"a":"  one\u000a    two\u000a"}"#),
