@@ -4,7 +4,7 @@ public struct KubernetesCommand: AsyncParsableCommand {
     public static let configuration = CommandConfiguration(
         commandName: "kubernetes", abstract: "Runs the parts of the Helm chart in their pods",
         subcommands: [
-            AccessCommand.self, ControllerCommand.self, KeysCommand.self, OperatorCommand.self,
+            ControllerCommand.self, OperatorCommand.self,
             PrepareNodeCommand.self, PreparePodCommand.self, PullCommand.self, SidecarCommand.self,
             StopServerCommand.self,
         ])

@@ -30,12 +30,11 @@
 {{- with lookup "apps/v1" "StatefulSet" $namespace "serai-server" }}
   {{- $old := int .spec.replicas }}
   {{- $new := empty $.Values.externalServers.addresses | ternary (int $.Values.servers.replicas) 0 }}
-  {{- /* Servers of 0.5.0 don't leave by themselves. For later ones, the operator says which numbers are unsafe. */}}
-  {{- $leaves := dig "lifecycle" "preStop" "exec" "" (first .spec.template.spec.containers) }}
+  {{- /* The operator says which numbers are unsafe. */}}
   {{- $unsafe := dig "metadata" "annotations" "unsafe-replicas" "unknown" . }}
   {{- $isOutdated := lt (dig "status" "readyReplicas" 0 . | int) (dig "metadata" "annotations" "healthy-servers" "0" . | int) }}
   {{- if and (lt $new $old) (ne (int $.Values.repairRevision) $.Release.Revision) }}
-    {{- if or (not $leaves) (eq $unsafe "unknown") (eq $new 0) }}
+    {{- if or (eq $unsafe "unknown") (eq $new 0) }}
       {{- if not (and (ge $new 3) (eq $new (sub $old 1 | int)) (eq $old (dig "status" "readyReplicas" 0 . | int))) }}
         {{- fail (printf "going from %d to %d servers could lose the quorum. Upgrade with the present servers.replicas first" $old $new) }}
       {{- end }}

@@ -43,21 +43,6 @@ public struct ChartAccess: Sendable {
         self.logger = logger
     }
 
-    /// Only warns of an outage, because the upgrade that follows may be its repair.
-    public func applyIfPossible() async throws {
-        do { try await self.apply(ownsServers: false, seconds: 15) } catch {
-            if error is SetupFailure { throw error }
-            self.logger.warning("access will be set up after the rollout", metadata: ["reason": "\(error)"])
-        }
-    }
-
-    /// Repeats `reconcile` until it succeeds, or until the time is over.
-    public func apply(ownsServers: Bool, seconds: Int = 240) async throws {
-        try await repeatSetup("setting up access", seconds: seconds, logger: self.logger) {
-            try await self.reconcile(ownsServers: ownsServers, checksTokens: true)
-        }
-    }
-
     /// - Parameters:
     ///   - ownsServers: true also brings the servers' join token and the CA up to date.
     ///   - checksTokens: false lists the tokens of logins only after the deletion of a binding rule.

@@ -26,13 +26,6 @@ public struct ChartKeys: Sendable {
         self.logger = logger
     }
 
-    /// Repeats `createMissing` until it succeeds, or until Helm is about to give up.
-    public func create(externalCA: String?) async throws {
-        try await repeatSetup("creating the keys", logger: self.logger) {
-            try await self.createMissing(externalCA: externalCA)
-        }
-    }
-
     /// It replaces no key or token.
     /// - Parameter externalCA: in PEM. Nil if the chart runs the servers.
     func createMissing(externalCA: String?) async throws {
