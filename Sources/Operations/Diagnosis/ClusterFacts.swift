@@ -7,7 +7,6 @@ struct ClusterFacts {
         var examination: Examination?
         /// True if some node has heard from it.
         var isAlive: Bool = false
-        var isOld: Bool = false
         var failure: CallFailure?
 
         var name: String { self.member.name }
@@ -46,21 +45,17 @@ struct ClusterFacts {
             server.standing = standings.first { $0.id == member.id }
             server.examination = answers.first { $0.standing.id == member.id }?.examination
             server.failure = calls.lazy.compactMap(\.failure).first
-            server.isOld = calls.contains(where: \.isOld)
             switch seen.outcomes[member.address] {
-            case .tooOld: server.isOld = true
             case .failed(let failure): server.failure = server.failure ?? failure
             case .answered, nil: break
             }
             server.isAlive =
-                server.standing != nil || server.isOld || calls.contains { $0.answered > 0 || $0.callsBack }
+                server.standing != nil || calls.contains { $0.answered > 0 || $0.callsBack }
                 || newest?.leader == member.id
             return server
         }
         self.leader = self.servers.first { $0.member.id == newest?.leader }
-        self.hasLeader =
-            newest?.leader != nil || links.contains { $0.isOld && $0.knowsLeader }
-            || seen.outcomes.values.contains(.tooOld(knowsLeader: true))
+        self.hasLeader = newest?.leader != nil
         self.catalog =
             answers.filter { $0.examination?.catalog != nil }.max { $0.standing.applied < $1.standing.applied }?
             .examination?.catalog

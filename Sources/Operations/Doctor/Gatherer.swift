@@ -79,12 +79,6 @@ public struct Gatherer: DoctorAPI {
         case .success(let response): first = response
         case .failure(let failure): return .failed(failure)
         }
-        if first.http.status == 404 {
-            let status: PeerResponse? = try? await self.call(
-                DoctorQuestions.status, at: address, until: began + Self.time
-            ).get()
-            return .tooOld(knowsLeader: status?.status.leaderAddress.isEmpty == false)
-        }
         let answers: [PeerResponse?] = [try? await whole.get(), first]
         guard
             let answer = answers.lazy.compactMap({ MeshWire.decode(ServerAnswer.self, $0?.http.body ?? .init()) }).first

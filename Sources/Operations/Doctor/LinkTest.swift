@@ -43,7 +43,7 @@ struct LinkTest {
             guard sent < began + (link.answered < 3 ? Self.longestTime : Self.usualTime) else { return }
             do throws(TransportError) {
                 let rest: UInt64 = (began + Self.longestTime).since(sent).inMilliseconds
-                let response: PeerResponse = try await connection.call(request, timeout: .milliseconds(rest))
+                _ = try await connection.call(request, timeout: .milliseconds(rest))
                 if let other = connection.remote?.identity, other.nodeID.uuid != self.member.id {
                     link.failure = CallFailure(
                         "another server with the name \(other.name) has its address", mismatch: .replaced)
@@ -53,7 +53,6 @@ struct LinkTest {
                 link.fastest = link.answered == 0 ? time : min(link.fastest, time)
                 link.answered += 1
                 times.append(time)
-                link.knowsLeader = !response.status.leaderAddress.isEmpty
                 if isBroken { link.breaks += 1 }
                 isBroken = false
             } catch {
@@ -70,7 +69,6 @@ struct LinkTest {
         let response: PeerResponse? = try? await self.server.call(
             DoctorQuestions.standing, at: self.member.address, timeout: end.since(sent))
         let after: Int64 = before + Int64(clamping: SystemClock.now().since(sent).inMilliseconds)
-        link.isOld = response?.http.status == 404
         link.standing = response.flatMap { MeshWire.decode(ServerAnswer.self, $0.http.body) }?.standing
         // The other server has read its clock at some time during the call.
         link.clock = link.standing.map { $0.wallTime &- min(max($0.wallTime, before), after) }

@@ -5,17 +5,6 @@ import Registry
 import Testing
 
 struct RuleRemarkTests {
-    @Test(arguments: [false, true]) func defaultsWhoseMeaningHasChangedAreNamed(isChanged: Bool) throws {
-        var shelf = Shelf()
-        try shelf.write(
-            #"""
-            {"Kind":"service-defaults","Name":"web","Protocol":"http","Expose":{"Checks":\#(isChanged)},
-             "EnvoyExtensions":[{"Name":"builtin/lua","Required":\#(isChanged),
-              "Arguments":{"Listener":"inbound","Script":"function envoy_on_request(h) h:bodyChunks() end"}}]}
-            """#)
-        let fields = shelf.registry.ruleRemarks.filter { $0.topic == .changed }.map { $0.text.prefix { $0 != " " } }
-        #expect(fields == (isChanged ? ["Expose.Checks", "EnvoyExtensions[0]"] : []))
-    }
 
     @Test func aZeroThatAnEarlierVersionHasDroppedIsNamedUntilItIsWrittenAgain() throws {
         var shelf = Shelf()

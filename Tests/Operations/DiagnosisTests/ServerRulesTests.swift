@@ -193,14 +193,6 @@ import Testing
         #expect(ward.found == ["clock-skew a1,a2"])
     }
 
-    @Test func aReleasedServerIsUnseenAndOlderButNotDown() {
-        var ward = Ward()
-        ward.answers["s3"] = nil
-        ward.unreached["s3"] = .tooOld(knowsLeader: true)
-        #expect(ward.found == ["mixed-versions s3"])
-        #expect(ward.report.unseen.map(\.why) == ["versions up to 0.3.0 don't tell"])
-    }
-
     @Test func theFindingsOfFeaturesAreMergedByCode() {
         var ward = Ward()
         for (server, severity) in [("s1", Finding.Severity.warning), ("s2", .critical)] {

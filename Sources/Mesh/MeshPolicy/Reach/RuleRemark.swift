@@ -2,12 +2,12 @@ import HCL
 import Pattern
 import Registry
 
-/// A note for operators about a rule of a gateway, a route of a router, a permission, or a service's defaults.
+/// A note for operators about a rule of a gateway, a route of a router, or a permission.
 public struct RuleRemark: Sendable, Hashable, Codable {
     public enum Topic: String, Sendable, Codable {
         /// It never applies.
         case unused
-        /// Releases up to 0.5.0 gave it another meaning.
+        /// Only servers of 0.6.0 send it, and it is not shown.
         case changed
         /// Some of its requests go to a rule without a JWT. Consul would prefer this one.
         case overlapped
@@ -34,7 +34,7 @@ extension Registry {
     /// About all stored entries, each remark once. An entry of a service has at most 32 of each topic.
     public var ruleRemarks: [RuleRemark] {
         var all: [RuleRemark] = []
-        for kind in [ConfigEntry.Kind.serviceIntentions, .serviceRouter, .httpRoute, .serviceDefaults, .proxyDefaults] {
+        for kind in [ConfigEntry.Kind.serviceIntentions, .serviceRouter, .httpRoute] {
             for document in self.documents(kind.rawValue).value {
                 guard let entry = ConfigEntry(document) else { continue }
                 let own: [RuleRemark] = DecodedDocuments.value(of: [document]) { entry.ruleRemarks }
@@ -58,10 +58,9 @@ extension Registry {
 
 extension ConfigEntry {
     fileprivate var ruleRemarks: [RuleRemark] {
-        let unused: [RuleRemark] = (self.unusedRules + self.droppedZeros).prefix(32).map {
+        (self.unusedRules + self.droppedZeros).prefix(32).map {
             RuleRemark(.unused, self.kind, self.name, $0)
         }
-        return unused + self.changedRules.prefix(32).map { RuleRemark(.changed, self.kind, self.name, $0) }
     }
 
     /// A sentence for each rule that gets no request, whatever other entries say.
@@ -85,9 +84,7 @@ extension ConfigEntry {
             earlier = []
             for (place, permission) in permissions.enumerated() {
                 guard comparison.steps > 0, let requests = RequestSet(permission) else { break }
-                if !permissions.repeatsDenial(at: place),
-                    let why = comparison.whyUnused(requests, after: earlier, in: "Permissions")
-                {
+                if let why = comparison.whyUnused(requests, after: earlier, in: "Permissions") {
                     found.append("Permissions[\(place)] of \(source) \(why)")
                 }
                 earlier.append(requests)
@@ -106,33 +103,6 @@ extension ConfigEntry {
             let name: String = IntentionSource(name: source.text("Name"), peer: source.peer).text
             return (quote(name), source.list("Permissions").map { Permission($0) })
         }
-    }
-
-    private var changedRules: [String] {
-        var found: [String] = []
-        if self.fields.object("Expose").flag("Checks") {
-            found.append("Expose.Checks now opens a port of the sidecar for each HTTP or gRPC check")
-        }
-        for (place, one) in EnvoyExtension.all(in: self.fields).enumerated() where one.waitsForBodies {
-            found.append("EnvoyExtensions[\(place)] is Required, so it now waits for the whole body of a stream")
-        }
-        for (place, route) in RouterEntry(self.fields).routes.enumerated() {
-            for header in route.match.headers where header.isInverted && header.value != .present {
-                found.append("Routes[\(place)] no longer takes requests without the header \(quote(header.name))")
-            }
-        }
-        for (source, permissions) in self.permissionsBySource {
-            for (place, permission) in permissions.enumerated() where permission.action == .allow {
-                let path: String = "Permissions[\(place)] of \(source)"
-                for header in permission.http.headers where header.isInverted && header.value != .present {
-                    found.append("\(path) no longer allows requests without the header \(quote(header.name))")
-                }
-                if permission.token != nil, !permissions.repeatsDenial(at: place + 1) {
-                    found.append("\(path) now denies requests without its JWT, whatever follows it")
-                }
-            }
-        }
-        return found
     }
 
     /// Releases up to 0.5.0 kept these zeros only for the API's responses.
@@ -163,14 +133,6 @@ extension EntryFields {
     var hasZeroRetries: Bool {
         self.integerOrZero("NumRetries") == 0
             && !(self.texts("RetryOn").isEmpty && self.integers("RetryOnStatusCodes").isEmpty)
-    }
-}
-
-extension [Permission] {
-    /// True for a `deny` after the same match with a token. Agents up to 0.5.0 need it.
-    fileprivate func repeatsDenial(at place: Int) -> Bool {
-        guard place > 0, place < self.count, self[place].action == .deny else { return false }
-        return self[place - 1].token != nil && self[place - 1].http == self[place].http
     }
 }
 

@@ -55,10 +55,9 @@ public struct LinkFacts: Sendable, Equatable, Codable {
     public var failure: CallFailure?
     /// True if the other server has made a call to this one meanwhile.
     public var callsBack: Bool = false
-    /// True if the other server says that it has a leader. All versions do.
-    public var knowsLeader: Bool = false
-    /// True if its version does not know the doctor.
-    public var isOld: Bool = false
+    /// Nothing reads these two, but 0.6.0 can't decode the facts without them.
+    private var knowsLeader: Bool = false
+    private var isOld: Bool = false
     public var standing: ServerStatus?
     /// How far its clock is ahead, at least.
     public var clock: Int64?
@@ -86,8 +85,6 @@ public struct ServerAnswer: Sendable, Equatable, Codable {
 public struct Observations: Sendable {
     public enum Outcome: Sendable, Equatable {
         case answered(ServerAnswer)
-        /// The server runs, but its version does not know the question.
-        case tooOld(knowsLeader: Bool)
         case failed(CallFailure)
     }
 

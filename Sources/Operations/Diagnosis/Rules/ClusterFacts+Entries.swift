@@ -19,8 +19,7 @@ extension ClusterFacts {
     var ruleNotes: [String] {
         (self.catalog?.rules ?? []).compactMap { (rule: RuleRemark) -> String? in
             switch rule.topic {
-            case .unused: nil
-            case .changed: "Changed after 0.5.0: \(rule.line)."
+            case .unused, .changed: nil
             case .overlapped: "\(rule.line)."
             }
         }

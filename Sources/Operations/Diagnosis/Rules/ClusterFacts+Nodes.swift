@@ -33,7 +33,7 @@ extension ClusterFacts {
         let silent: Set<String> = Set(self.silentAgents)
         let nodes: [(name: String, version: String)] =
             self.servers.filter(\.isAlive).compactMap { server in
-                (server.standing?.version ?? (server.isOld ? old : written(server.name))).map { (server.name, $0) }
+                (server.standing?.version ?? written(server.name)).map { (server.name, $0) }
             } + self.agents.filter { !silent.contains($0.name) }.map { ($0.name, $0.version ?? old) }
         func order(_ version: String) -> [Int] {
             version == old

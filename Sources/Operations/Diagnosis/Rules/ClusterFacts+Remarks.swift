@@ -25,16 +25,11 @@ extension ClusterFacts {
     }
 
     var unseen: [Unseen] {
-        let old: String = "versions up to 0.3.0 don't tell"
-        if self.servers.isEmpty {
-            let isOld: Bool = self.seen.outcomes.values.contains { if case .tooOld = $0 { true } else { false } }
-            return [Unseen("the rest of the cluster", why: isOld ? "servers of \(old)" : "no server has told it")]
-        }
+        if self.servers.isEmpty { return [Unseen("the rest of the cluster", why: "no server has told it")] }
         var unseen: [Unseen] = []
         let missing: [Server] = self.servers.filter { $0.examination == nil }
         let groups: [(servers: [Server], why: String)] = [
-            (missing.filter(\.isOld), old),
-            (missing.filter { !$0.isOld && !self.hasAnswered($0) }, "no response reached \(self.seen.node) in time"),
+            (missing.filter { !self.hasAnswered($0) }, "no response reached \(self.seen.node) in time"),
             (missing.filter(self.hasAnswered), "your token could not be checked there in time"),
         ]
         for (servers, why) in groups where !servers.isEmpty {
@@ -44,7 +39,10 @@ extension ClusterFacts {
             return unseen + [Unseen("client agents and the mesh", why: "no server could show its state")]
         }
         let agents: [String] = self.agents.filter { $0.version == nil && !$0.isFailed }.map(\.name)
-        if !agents.isEmpty { unseen.append(Unseen("the disk, clock and proxies of \(Words.list(agents))", why: old)) }
+        if !agents.isEmpty {
+            unseen.append(
+                Unseen("the disk, clock and proxies of \(Words.list(agents))", why: "versions up to 0.3.0 don't tell"))
+        }
         if !self.seen.answers.contains(where: \.seesServices) {
             unseen.append(Unseen("proxies and routes", why: "your token lacks service:read for all or some services"))
         }
