@@ -360,7 +360,7 @@ public final class FakeCluster: FakeServer, FakeForwarder, VersionSource {
 
     public func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) {
         try self.check()
-        self.state.withLock { $0.admins.append(request) }
+        if request.kind != .raiseFeatureLevel { self.state.withLock { $0.admins.append(request) } }
     }
 
     public func figures() async -> ServerFigures? {

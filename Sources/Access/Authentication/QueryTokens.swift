@@ -5,7 +5,7 @@ import Registry
 import Units
 
 extension PreparedQuery {
-    /// The query with its token under the cluster's key. Servers before feature level 4 would take that for the token itself.
+    /// The query with its token under the cluster's key.
     public func sealed(_ secrets: TokenSecrets) throws(ClusterError) -> PreparedQuery {
         guard self.hasReadableToken else { return self }
         var query = self

@@ -40,10 +40,6 @@ public struct AdmissionChanges: Sendable {
         self.cluster.ledger(of: try await self.cluster.view(.default, timeout: Self.timeout).registry)
     }
 
-    private func prepareServers() async throws(ClusterError) {
-        try await self.documents.prepareServers(for: Registry.admissionLevel)
-    }
-
     private func put(_ document: Document) async throws(ClusterError) {
         guard case .refused(let failure) = try await self.documents.put(document) else { return }
         throw .refused(.failed, failure.text)
@@ -56,7 +52,6 @@ public struct AdmissionChanges: Sendable {
         role: NodeRole, lifetime: Int64?, limits: JoinToken.Limits, secret: ClusterSecret
     ) async throws(ClusterError) -> ListedToken {
         try await self.cluster.compareClocks().demandOwn()
-        if limits != .none { try await self.prepareServers() }
         // The clock of the server that has revoked all tokens may be ahead of this one's.
         let time = max(self.now, (try await self.ledger().cutoff ?? 0) + 1)
         let token: JoinToken
@@ -89,7 +84,6 @@ public struct AdmissionChanges: Sendable {
                 ids.isEmpty ? .notFound : .invalid,
                 "the id of \(count) known join token begins with \(text): name the whole id")
         }
-        try await self.prepareServers()
         let earlier = ledger.document(Revocation.self, id)
         try await self.put(earlier ?? Revocation(token: id, role: role, time: self.now).document)
         return try await self.ledger().tokens(withPrefix: id, now: .now())
@@ -97,7 +91,6 @@ public struct AdmissionChanges: Sendable {
 
     public func revokeAll() async throws(ClusterError) -> ListedTokens {
         try await self.cluster.compareClocks().demandOwn()
-        try await self.prepareServers()
         let ledger = try await self.ledger()
         let time = max(self.now, (ledger.cutoff ?? 0) + 1)
         // A machine whose clock is fast makes tokens that seem to be newer.
@@ -122,7 +115,6 @@ public struct AdmissionChanges: Sendable {
         if let text = await self.cluster.obstacle(toRemoving: new.map(\.nodeID)) {
             throw .refused(.conflict, text)
         }
-        try await self.prepareServers()
         try await self.documents.putAll(new.map(\.document))
         return await self.afterRemoval(of: new, ledger).listed(new, now: .now())
     }

@@ -53,8 +53,8 @@ public struct Gate: Sendable {
     ) async throws(JoinRefusal) {
         if case .token(let terms) = proof, terms.isForOneUse {
             do throws(ClusterError) {
-                // On an older server, a restore would make the token unused again.
-                try await self.documents(node).prepareServers(for: Registry.admissionLevel)
+                // Below the base level, the use might not be recorded, or not outlast a restore.
+                try await self.documents(node).prepareServers()
             } catch {
                 throw Self.refusal(error)
             }
@@ -105,7 +105,7 @@ public struct Gate: Sendable {
         throw JoinRefusal(kind: .unavailable, "this server could not record the join")
     }
 
-    /// A new cluster can store records a moment after its first election. One of version 0.1.0 may never.
+    /// A new cluster can store records a moment after its first election.
     private func state() async throws(ClusterError) -> Registry {
         let end = SystemClock.now() + .seconds(2)
         while true {

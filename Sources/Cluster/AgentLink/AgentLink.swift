@@ -237,7 +237,8 @@ public final class AgentLink: Sendable {
             }
             let security = try TransportSecurity(credentials)
             let local = LocalPeer(
-                featureLevel: NodeProtocol.featureLevel, datacenter: self.settings.datacenter,
+                featureLevel: NodeProtocol.featureLevel, oldestLevel: Registry.baseLevel,
+                datacenter: self.settings.datacenter,
                 generations: self.generations, identities: self.identities,
                 clusters: ClusterGate(datacenter: self.settings.datacenter, isDrill: self.settings.isDrill))
             let pool = try PeerPool(

@@ -163,17 +163,11 @@ public final class AgentViews: FollowedViews {
         case .refused(let topic, let error):
             // With access control, servers answer all reads of keys themselves.
             var isUsual: Bool = topic.isOfKeys || error.isNoPath
-            // Older servers don't send these topics, and answer the reads themselves.
-            if case .meshService = topic, case .refused(.invalid, _) = error { isUsual = true }
             if topic == .preparedQueries, case .refused(.denied, _) = error { isUsual = true }
             self.logger.log(
                 level: isUsual ? .debug : .warning,
                 "a server refuses to send a view: reads go to the servers, and proxies that need it get no changes",
                 metadata: ["view": "\(topic.text)", "reason": "\(error)"])
-        case .serverIsBehind:
-            self.logger.warning(
-                "a server of an older version has less than this agent has seen, so views get no changes. After a restore, restart this agent"
-            )
         case .save(let time):
             state.saveTimer?.cancel()
             state.saveTimer = Task.detached { [notice = self.saveNotice] in

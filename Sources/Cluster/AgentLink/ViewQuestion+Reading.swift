@@ -13,7 +13,7 @@ extension ViewQuestion {
         switch result {
         case .failure: Reply(content: .failed(.noServers))
         case .success(let response) where self.topic.datacenter != nil && response.failureKind == .notFound:
-            Reply(content: .refused(.noPath, isUnknownTopic: false))
+            Reply(content: .refused(.noPath))
         case .success(let response) where self.topic.datacenter != nil && response.failureKind == .unavailable:
             Reply(content: .failed(.notAccepted(response.error)))
         case .success(let response):
@@ -23,7 +23,7 @@ extension ViewQuestion {
 
     private func state(in response: PeerResponse) -> Reply.Content {
         guard case .view(let answer) = response.kind else {
-            return .refused(.refused(.failed, "the server's response can't be read"), isUnknownTopic: false)
+            return .refused(.refused(.failed, "the server's response can't be read"))
         }
         if !self.request.view.compared.isEmpty { return .state(answer, nil) }
         if answer.difference.isEmpty { return self.request.view.digest.isEmpty ? .mismatch : .state(answer, nil) }
@@ -35,11 +35,9 @@ extension ViewQuestion {
     }
 
     private static func failure(_ response: PeerResponse) -> Reply.Content {
-        // Older servers say this only in words.
-        if response.error == "this server's state is too old" { return .tooOld }
         switch RefusalWire.reason(of: response) {
         case .invalid, .forbidden:
-            return .refused(RefusalWire.refusal(response), isUnknownTopic: response.failureKind == .invalid)
+            return .refused(RefusalWire.refusal(response))
         // A server that has no leader, is behind or is about to stop may answer soon, or another server will.
         case .overloaded: return .failed(.overloaded(leaderOnly: false))
         case .notLeader: return .failed(.noLeader)

@@ -8,8 +8,6 @@ public struct MeshAuthorityState: Sendable, Equatable, Codable {
     public static let name = "state"
     /// At a secondary datacenter, the document with the `sharedPart` of the primary's state.
     public static let primaryName: String = "primary"
-    /// The feature level that a root in Vault needs. An older leader would drop the settings of Vault from the document.
-    public static let vaultLevel: UInt32 = 5
 
     /// `<cluster uuid>.consul`
     public var trustDomain: String

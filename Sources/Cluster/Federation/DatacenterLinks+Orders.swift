@@ -19,7 +19,6 @@ extension DatacenterLinks {
         let token = LinkToken(for: name, primary: try self.own(at: addresses))
         let now: Int64 = UnixSeconds.now().rawValue
         let expiry: Int64 = now + Int64(lifetime.rawValue / 1_000_000_000)
-        try await store.prepareServers(for: Registry.linksLevel)
         try await self.change(store) { membership throws(ClusterError) in
             try membership.invite(name, id: token.id, until: expiry, now: now)
         }
@@ -51,7 +50,7 @@ extension DatacenterLinks {
         let _: JoinResponse = try await self.ports.visit(primary, at: address, PeerRequest(.join, request))
         var store: DocumentStore = store
         store.alongside = try await self.firstPosition(of: primary.name, replaces: replaces)?.commands() ?? []
-        try await store.prepareServers(for: Registry.linksLevel)
+        try await store.prepareServers()
         request.isTrial = false
         do throws(ClusterError) {
             let response: JoinResponse = try await self.ports.visit(primary, at: address, PeerRequest(.join, request))

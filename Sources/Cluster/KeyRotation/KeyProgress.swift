@@ -18,7 +18,6 @@ public struct KeyReport: Sendable {
     public enum Outcome: Sendable {
         case answered(PeerKeyAnswer)
         case silent
-        case tooOld
         case failed(String)
     }
 
@@ -34,10 +33,6 @@ public struct KeyProgress: Sendable {
     public private(set) var waiting: [KeyStatus.Wait] = []
     /// The client agents that have connected with a certificate of the new CA.
     public private(set) var certified: Set<String>
-
-    /// The lowest feature level of nodes that can take a new CA.
-    public static let level: UInt32 = 5
-    private static let tooOld = "has a version that can't take a new CA: upgrade it"
 
     /// - Parameters:
     ///   - secret: that of the leader.
@@ -92,25 +87,23 @@ public struct KeyProgress: Sendable {
             switch report.outcome {
             case .answered: ("has not taken this step yet", false)
             case .silent: ("does not respond to the leader: start it", true)
-            case .tooOld: (Self.tooOld, true)
             case .failed(let text): ("can't take this step: \(text)", false)
             }
         return KeyStatus.Wait(report.server.name, isServer: true, reason, isMissing: isMissing)
     }
 
     private mutating func uncertified(_ agents: [String: Bool], _ all: [PeerKeyConnection]) -> [KeyStatus.Wait] {
-        var levels: [String: UInt32] = [:]
+        var connected: Set<String> = []
         for connection in all where !connection.ofServer {
-            levels[connection.name] = connection.featureLevel
+            connected.insert(connection.name)
             if connection.peerKey == self.secret.finalNumber { self.certified.insert(connection.name) }
         }
-        return Set(agents.keys).union(levels.keys).subtracting(self.certified).map { name in
+        return Set(agents.keys).union(connected).subtracting(self.certified).map { name in
             let (reason, isMissing): (String, Bool) =
-                switch levels[name] {
-                case let level? where level < Self.level: (Self.tooOld, true)
-                case nil where agents[name] == false: ("is off, or reaches no server: start it", true)
-                case nil: ("is not connected to a server", false)
-                case .some: ("has no certificate of the new CA yet", false)
+                switch connected.contains(name) {
+                case false where agents[name] == false: ("is off, or reaches no server: start it", true)
+                case false: ("is not connected to a server", false)
+                case true: ("has no certificate of the new CA yet", false)
                 }
             return KeyStatus.Wait(name, isServer: false, reason, isMissing: isMissing)
         }
@@ -119,10 +112,7 @@ public struct KeyProgress: Sendable {
     /// Before `switching`, the key in use is the old one, so there are none.
     private func oldConnections(among all: [PeerKeyConnection]) -> [KeyStatus.Wait] {
         all.filter { min($0.peerKey, $0.ownKey) < self.secret.number }.map {
-            let isOld = $0.featureLevel < Self.level
-            return KeyStatus.Wait(
-                $0.name, isServer: $0.ofServer, isOld ? Self.tooOld : "still has a connection under the old CA",
-                isMissing: isOld)
+            KeyStatus.Wait($0.name, isServer: $0.ofServer, "still has a connection under the old CA", isMissing: false)
         }
     }
 

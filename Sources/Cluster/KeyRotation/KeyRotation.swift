@@ -162,9 +162,7 @@ public struct KeyRotation: Sendable {
         request.digest = Data(secret.digest)
         if sending { request.file = secret.fileText }
         guard let response = await self.ports.ask(request, of: server, timeout: Self.answerTime) else { return .silent }
-        guard case .keys(let answer) = response.kind else {
-            return response.failureKind == .invalid ? .tooOld : .failed(response.error)
-        }
+        guard case .keys(let answer) = response.kind else { return .failed(response.error) }
         if answer.file.isEmpty || sending { return .answered(answer) }
         do {
             try await self.ports.adopt(ClusterSecret(fileText: answer.file, path: "the key of another server"))
@@ -239,7 +237,6 @@ public struct KeyRotation: Sendable {
         var request = PeerKeyRequest()
         (request.receiver, request.order) = (leader.rawValue, order)
         guard let response = await self.ports.ask(request, of: leader, timeout: .seconds(15)) else { return nil }
-        if response.failureKind == .invalid { throw .refused(.unavailable, DocumentStore.olderServers) }
         if response.errorCode > Self.refusal {
             throw .refused(FailureKind(status: response.errorCode - Self.refusal), response.error)
         }
@@ -276,7 +273,7 @@ public struct KeyRotation: Sendable {
         if isNew {
             // Each server dates the certificates of the new CA by its own clock.
             try await self.ports.compareClocks().demandAgreement()
-            try await DocumentStore(self.ports).prepareServers(for: KeyProgress.level)
+            try await DocumentStore(self.ports).prepareServers()
             _ = try await self.ports.view(.default, timeout: Self.answerTime)
         }
         do {

@@ -23,8 +23,6 @@ public struct AgentLeases: Sendable {
     /// The last call of `alive`.
     public private(set) var reportedAt: Instant = .start
     public private(set) var reportCount: UInt64 = 0
-    /// True if a server has a version that grants no grace as a leader. Agents must then keep the times of a small cluster.
-    public var hasOlderServer: Bool = false
     /// Empty unless this server leads.
     public var census: AgentCensus = .init()
     /// The next agents that renew their lease are sent to this server.

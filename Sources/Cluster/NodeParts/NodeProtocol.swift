@@ -8,7 +8,12 @@ public enum NodeProtocol {
     /// 5 added Vault as the root of the mesh. 6 added copies of rows, and indexes above the log's positions.
     /// 7 added checks that follow a session, or the address of their instance. It also revokes a server with its removal.
     /// And it added links to other datacenters. 8 lets an erasure drop the results of transactions.
-    public static let featureLevel: UInt32 = Registry.erasingLevel
+    public static let featureLevel: UInt32 = Registry.highestLevel
+
+    /// True for the client agents that greet with the level of 0.6.0, but are older. Only their node's metadata shows that.
+    public static func isTooOld(agentVersion version: String) -> Bool {
+        version.hasPrefix("0.4.") || version.hasPrefix("0.5.")
+    }
 
     /// The server accepts the lease but answers with this code, without an error text, if the node is not in the catalog.
     public static let unknownNode: UInt32 = 404

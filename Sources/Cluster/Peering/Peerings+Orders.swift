@@ -34,7 +34,6 @@ extension Peerings {
         }
         let secret: String = LinkToken.newSecret()
         var text: String = ""
-        try await store.prepareServers(for: Registry.linksLevel)
         try await self.change(name, store) { stored, registry throws(ClusterError) in
             var record: PeeringRecord = stored ?? PeeringRecord(name: name, dials: false, seed: LinkToken.newSecret())
             try record.invite(secret: secret, addresses: addresses, now: UnixSeconds.now().rawValue)
@@ -67,7 +66,7 @@ extension Peerings {
         let own: PeerFacts = self.ports.facts(for: try established(token.facts, in: before), in: before)
         let request: PeerRequest = PeerMethod.establish.request(
             body: LinkJSON.bytes(PeeringToken(secret: token.secret, facts: own)))
-        try await store.prepareServers(for: Registry.linksLevel)
+        try await store.prepareServers()
         let facts: PeerFacts = try await self.visit(token.facts.link, as: name, request)
         do throws(ClusterError) {
             try await self.change(name, store) { stored, registry throws(ClusterError) in

@@ -104,7 +104,7 @@ public struct RecoveryStep: Sendable {
         let owners = registry.documents("migration").value.filter { $0.modifyIndex > registry.restoreIndex }
         registry.beginHistory(
             named: generation.time, ofCluster: identity.clusterID, at: index, term: term,
-            level: MeshAuthorityState.vaultLevel, now: now)
+            level: Registry.admissionLevel, now: now)
         for var document in owners {
             document.modifyIndex = registry.shownIndex
             registry.load(document)

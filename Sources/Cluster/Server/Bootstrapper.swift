@@ -320,13 +320,6 @@ final class Bootstrapper: Sendable {
         request.joinCluster.member = PeerMember(self.me)
         request.joinCluster.tokenTerms = .init(self.terms?.bytes ?? [])
         do throws(TransportError) {
-            // An older leader would not look at the token.
-            if !self.oneUseToken.isEmpty {
-                guard let leader = try self.pool.connection(to: address).remote else { return false }
-                guard leader.featureLevel >= Registry.admissionLevel else {
-                    throw .joinRefused("the leader's version knows no join tokens for one use: upgrade the servers")
-                }
-            }
             let response = try await self.pool.call(request, to: address, timeout: .seconds(12))
             if response.failureKind == .denied {
                 self.settings.fatal("the cluster refuses this server: \(response.error)")

@@ -151,8 +151,8 @@ extension Server {
         stateOf make: () async throws(ClusterError) -> (state: Registry, indexFloor: UInt64)
     ) async throws(ClusterError) {
         var restored = try await self.encode(try await make())
-        if restored.hasLinks { try await DocumentStore(self).prepareServers(for: Registry.linksLevel) }
-        restored.indexFloor = try await self.prepareIndexFloor(for: restored)
+        try await DocumentStore(self).prepareServers()
+        restored.indexFloor = try await self.indexFloor(for: restored)
         _ = try await self.view(.consistent, timeout: .seconds(10))
         try await self.demandRoom(toRestore: restored.pieces.reduce(0) { $0 + $1.count })
         self.noticeRestore()
@@ -163,23 +163,13 @@ extension Server {
         if let origin = restored.origin { try await self.succeed(origin) }
     }
 
-    /// Below its feature level, servers ignore the floor, and lower the indexes that their log has not reached. An upgraded
-    /// cluster keeps its level, and so its way back, unless the backup is ahead of it.
-    private func prepareIndexFloor(for state: EncodedState) async throws(ClusterError) -> UInt64 {
+    private func indexFloor(for state: EncodedState) async throws(ClusterError) -> UInt64 {
         let (present, founding): (UInt64, HistoryID?) = try await self.view(.consistent, timeout: .seconds(10)).reading
         {
             ($0.shownIndex, $0.founding(ofCluster: self.clusterID))
         }
         // This log has gone on from the backup, so it is above all that clients have seen.
         if state.founding != nil, state.founding == founding, state.index <= present { return 0 }
-        if state.indexFloor > 0 || state.newestMethodIndex > present {
-            try await DocumentStore(self).prepareServers(for: Registry.copiesLevel)
-        } else if state.index > present {
-            do { try await DocumentStore(self).prepareServers(for: Registry.copiesLevel) } catch {
-                self.logger.warning(
-                    "indexes and fencing tokens may fall with this restore", metadata: ["reason": "\(error)"])
-            }
-        }
         return Registry.restoreFloor(above: max(state.index, state.indexFloor), now: SystemClock.wallTime())
     }
 
@@ -188,23 +178,18 @@ extension Server {
         var hash: [UInt8]
         var index: UInt64
         var indexFloor: UInt64
-        /// Binding rules and login tokens refer to their auth method by its create index.
-        var newestMethodIndex: UInt64
         var founding: HistoryID?
         var origin: BackupOrigin?
-        var hasLinks: Bool
     }
 
     private func encode(_ made: (state: Registry, indexFloor: UInt64)) async throws(ClusterError) -> EncodedState {
-        let hasDocuments: Bool = made.state.hasDocuments || self.registry.hasDocuments
+        try Self.demandKnownLevel(of: made.state)
         let encoded = try? await self.files.run {
-            let state: Registry = hasDocuments ? made.state.withImportRecord : made.state
+            let state: Registry = made.state.withImportRecord
             var encoded = EncodedState(
                 hash: state.hashes.restorable, index: state.shownIndex, indexFloor: made.indexFloor,
-                newestMethodIndex: state.documents(AuthMethod.kind).value.map(\.createIndex).max() ?? 0,
                 founding: state.founding(ofCluster: self.clusterID),
-                origin: BackupOrigin(made.state, cluster: self.clusterID),
-                hasLinks: state.hasLinksDocument || !state.documents(Registry.peeringKind).value.isEmpty)
+                origin: BackupOrigin(made.state, cluster: self.clusterID))
             state.encodeRows(.restorable, pieceBytes: Self.restorePieceBytes) { bytes in
                 for start in stride(from: 0, to: bytes.count, by: 2 * Self.restorePieceBytes) {
                     encoded.pieces.append(Array(bytes[start...].prefix(2 * Self.restorePieceBytes)))
@@ -220,9 +205,15 @@ extension Server {
     public func read(
         backup next: @Sendable () async throws -> [UInt8]?
     ) async throws(ClusterError) -> (state: Registry, made: UInt64?) {
-        try await self.receive(next, on: self.files) {
+        let found: (state: Registry, made: UInt64?) = try await self.receive(next, on: self.files) {
             (state: try $0.readArchive($1).withRelinkedLogins, made: try $0.time(ofArchive: $1))
         }
+        try Self.demandKnownLevel(of: found.state)
+        return found
+    }
+
+    private static func demandKnownLevel(of backup: Registry) throws(ClusterError) {
+        if let complaint = backup.levelComplaint { throw .refused(.invalid, "the backup \(complaint)") }
     }
 
     /// Throws unless a restore of the backup would bring back a state with this `StateHashes.restorable`. It needs little

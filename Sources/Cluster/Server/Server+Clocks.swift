@@ -17,22 +17,13 @@ extension Server {
         return ClockComparison(own: self.identity.nodeName, others: offsets)
     }
 
-    /// How far it is ahead, in milliseconds. Nil if the server does not answer, or is too old to tell.
+    /// How far it is ahead, in milliseconds. Nil if the server does not answer.
     private func clock(of member: Member) async -> Int64? {
         var request: PeerRequest = .init()
         request.status = PeerStatus()
-        guard let sent = await self.call(request, of: member, timeout: .seconds(2))?.status.wallTimeNs,
-            let time = sent > 0 ? Int64(sent / 1_000_000) : await self.clock(ofOlder: member)
+        guard let sent = await self.call(request, of: member, timeout: .seconds(2))?.status.wallTimeNs, sent > 0
         else { return nil }
-        return time &- Int64(SystemClock.wallTime() / 1_000_000)
-    }
-
-    /// Older versions tell their time only to the doctor.
-    private func clock(ofOlder member: Member) async -> Int64? {
-        var request: PeerRequest = .init()
-        (request.http.method, request.http.target) = ("GET", NodePath.doctor.description)
-        guard let response = await self.call(request, of: member, timeout: .seconds(2)) else { return nil }
-        return MeshWire.decode(ServerAnswer.self, response.http.body).map { max(0, $0.standing.wallTime) }
+        return Int64(sent / 1_000_000) &- Int64(SystemClock.wallTime() / 1_000_000)
     }
 }
 

@@ -8,43 +8,47 @@ import Synchronization
 import Transport
 import Units
 
-// The feature level determines what entries, snapshots and messages may contain. It is the highest one that all servers
-// of the cluster support, because a server would stop at an unknown command. It never decreases, so servers of older
-// versions can't return after an increase. Therefore a new cluster starts with the highest level, while an upgraded
-// cluster gets it only when a request first needs it.
+// The feature level determines what entries, snapshots and messages may contain, because a server would stop at an unknown
+// command. It never decreases, so servers of the previous release can't return after an increase above `Registry.baseLevel`.
+// Therefore a new cluster starts with the highest level that all its servers have, while an upgraded cluster gets a higher
+// one only when a request first needs it.
 
 extension Server {
-    /// A new cluster has nothing to return to, so its level is raised immediately. Returns when a level is
-    /// set that has documents, or when the log is no longer new. So an upgrade leaves a small cluster its way back, too.
+    /// True while a cluster that this process has helped to create has no level. It has no release to return to.
+    private var isOfNewCluster: Bool {
+        self.life.withLock { $0.hasBegunEmpty }
+            && self.loop.published.withLock { !$0.registry.hasDocuments && $0.registry.appliedIndex.rawValue <= 1_000 }
+    }
+
     func raiseFeatureLevelOfNewCluster() async {
-        let newest: UInt64 = 1_000
-        while !Task.isCancelled {
-            let registry = self.registry
-            if registry.hasDocuments || registry.appliedIndex.rawValue > newest { return }
-            if self.isLeader { _ = await self.raiseFeatureLevel(within: .seconds(5)) }
+        while !Task.isCancelled, self.isOfNewCluster {
+            if self.isLeader { _ = await self.raiseFeatureLevel(to: Registry.baseLevel, within: .seconds(5)) }
             do { try await Task.sleep(nanoseconds: 50_000_000) } catch { return }
         }
     }
 
-    /// On the leader: raises the level to the highest one that all members support. Members must introduce themselves first.
-    /// Success means only that the cluster has documents. Who needs a higher level must read it afterwards.
-    public func raiseFeatureLevel(within time: Nanoseconds) async -> PeerResponse {
-        let end = SystemClock.now() + time
+    /// On the leader: succeeds once the cluster has this level and the base level. For a higher level than that, all members
+    /// must have introduced themselves with it.
+    public func raiseFeatureLevel(to level: UInt32, within time: Nanoseconds) async -> PeerResponse {
+        let (wanted, end): (UInt32, Instant) = (max(level, Registry.baseLevel), SystemClock.now() + time)
         repeat {
-            let present = self.loop.published.withLock { $0.registry.featureLevel }
-            if present >= NodeProtocol.featureLevel { return Self.acknowledged }
-            let common = self.commonFeatureLevel
-            if let common, common <= present, present >= Registry.documentsLevel { return Self.acknowledged }
-            if let level = common, level > present {
+            let isNew: Bool = self.isOfNewCluster
+            if self.loop.published.withLock({ $0.registry.featureLevel }) >= wanted { return Self.acknowledged }
+            let known: UInt32? = self.commonFeatureLevel
+            let common: UInt32 = known ?? (isNew ? 0 : Registry.baseLevel)
+            if common >= wanted {
                 var command = LogCommand()
-                command.setFeatureLevel.level = level
+                command.setFeatureLevel.level = isNew ? common : wanted
                 do throws(ClusterError) {
                     _ = try await self.propose(command, identity: self.identity.nodeName, timeout: .seconds(5))
-                    self.logger.notice("feature level raised", metadata: ["level": "\(level)"])
-                    continue
+                    self.logger.notice(
+                        "feature level raised", metadata: ["level": "\(command.setFeatureLevel.level)"])
+                    return Self.acknowledged
                 } catch {
                     self.logger.debug("the feature level was not raised", metadata: ["reason": "\(error)"])
                 }
+            } else if known != nil {
+                break
             }
             do { try await Task.sleep(nanoseconds: 20_000_000) } catch { break }
         } while SystemClock.now() < end && self.isLeader

@@ -46,6 +46,7 @@ extension Server {
     ) throws(StartError) -> Server {
         let loop = ReplicaLoop(watches: WatchHub(eventLoop: group.next()), logger: logger)
         if let registry = files.log.recovery.registry {
+            if let complaint = registry.levelComplaint { throw .storage("the snapshot \(complaint)") }
             loop.published.withLock { $0.state = SharedRegistry(registry) }
         }
         do throws(TransportError) {
@@ -115,7 +116,8 @@ extension Server {
         _ settings: ServerSettings, _ generations: GenerationGate, _ clusters: ClusterGate, _ identities: IdentityGuard
     ) -> LocalPeer {
         LocalPeer(
-            featureLevel: NodeProtocol.featureLevel, rpcAddress: settings.address, datacenter: settings.datacenter,
+            featureLevel: NodeProtocol.featureLevel, oldestLevel: Registry.baseLevel, rpcAddress: settings.address,
+            datacenter: settings.datacenter,
             generations: generations, identities: identities, clusters: clusters)
     }
 
@@ -131,7 +133,7 @@ extension Server {
         if log.isEmpty {
             do throws(StorageError) {
                 let bootstrapper: Bootstrapper = try self.makeBootstrapper(log)
-                self.life.withLock { $0.bootstrapper = bootstrapper }
+                self.life.withLock { ($0.bootstrapper, $0.hasBegunEmpty) = (bootstrapper, true) }
                 jobs.append(ClusterSearch(server: self, log: log, bootstrapper: bootstrapper))
             } catch {
                 throw StartError(error, directory: self.settings.dataDirectory)

@@ -29,8 +29,8 @@ extension Server {
         if peer.role == .agent {
             // A leader answers at once. Another server has to forward the write.
             guard self.isLeader, !self.settings.hasAccessControl else { return false }
-            guard self.mayWrite(envelope.command, peer) else {
-                reply(Self.onlyOwnNode)
+            if let refusal = self.refusal(of: envelope.command, by: peer) {
+                reply(refusal)
                 return true
             }
             Self.sign(&envelope, as: peer)
@@ -72,10 +72,23 @@ extension Server {
         OwnNodeRule.onlyClaimsName(command) ? nil : .agentWithoutToken
     }
 
-    private static var onlyOwnNode: PeerResponse { .failure(.denied, OwnNodeRule.refusal, notProposed: true) }
+    private func refusal(of command: LogCommand, by agent: NodeIdentity) -> PeerResponse? {
+        if Self.isOfOldAgent(command) {
+            let text: String = NodeRefusal(ofOldNode: agent.name, by: self.identity.nodeName).text
+            return .failure(.denied, text, notProposed: true)
+        }
+        if Self.mayWrite(command, agent, in: self.registry) { return nil }
+        return .failure(.denied, OwnNodeRule.refusal, notProposed: true)
+    }
 
-    private func mayWrite(_ command: LogCommand, _ peer: NodeIdentity) -> Bool {
-        Self.mayWrite(command, peer, in: self.registry)
+    /// True if the command registers a node with a version that is too old for this server.
+    public static func isOfOldAgent(_ command: LogCommand) -> Bool {
+        switch command.kind {
+        case .register(let register):
+            register.node.meta[SeraiVersion.metaKey].map(NodeProtocol.isTooOld(agentVersion:)) ?? false
+        case .batch(let batch): batch.commands.contains(where: Self.isOfOldAgent)
+        default: false
+        }
     }
 
     public static func mayWrite(
@@ -89,8 +102,7 @@ extension Server {
     /// node's name.
     public static func concernsOwnNode(_ command: LogCommand, of peer: NodeIdentity) -> Bool {
         switch command.kind {
-        // A lease is a session, and older servers skip it. Only a server, which knows the versions of the others, may
-        // request one.
+        // A lease is a session. Only a server may request one.
         case .register(let register) where register.hasLease: false
         case .register(let register):
             register.node.name == peer.name && (register.node.id.isEmpty || register.node.id == peer.nodeID.uuid)
@@ -173,7 +185,7 @@ extension Server {
         _ envelope: LogEnvelope, from peer: NodeIdentity, token: String, callers: (any CallerDirectory)?
     ) async -> PeerResponse {
         var envelope = envelope
-        guard self.mayWrite(envelope.command, peer) else { return Self.onlyOwnNode }
+        if let refusal = self.refusal(of: envelope.command, by: peer) { return refusal }
         // The agent's key was checked against an old state. A restore in the rest of the log may give its id to another key.
         guard self.currentView != nil else {
             return .failure(.unavailable, "this server is starting", notProposed: true)

@@ -52,10 +52,9 @@ extension Server {
             )
         }
         let members: [Member] = self.currentConfiguration.allMembers
-        // An older version would take the generation for one that has superseded it.
-        guard members.allSatisfy({ $0.id == self.nodeID || self.peers.canBeHeir($0.id) }) else {
+        guard members.allSatisfy({ $0.id == self.nodeID || self.peers.featureLevel(of: $0.id) != nil }) else {
             return self.logger.warning(
-                "keep the servers of the backup off: nothing would stop them, because a new server is missing or has an older version"
+                "keep the servers of the backup off: nothing would stop them, because a new server is missing"
             )
         }
         try await self.beginGeneration(
@@ -104,9 +103,6 @@ extension Server {
         let others: [Member] = (second.isEmpty ? silent : second.flatMap(\.servers))
             .filter { other in !heirs.contains { $0.id == other.id } }
         if others.isEmpty { return .failed("nothing was changed: this server reaches no second cluster with a leader") }
-        if let old = heirs.first(where: { self.peers.featureLevel(of: $0.id) != nil && !self.peers.canBeHeir($0.id) }) {
-            return .failed("nothing was changed: upgrade \(old.name) first, because its version would stop, too")
-        }
         if isConfirmed {
             try await self.beginGeneration(
                 of: heirs, replacing: others, after: second.map(\.generationTime).max() ?? 0, isTakeOver: true)

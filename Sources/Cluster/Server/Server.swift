@@ -76,6 +76,8 @@ public final class Server: Sendable {
     struct Life {
         /// Set while the log is empty and no cluster has been founded.
         var bootstrapper: Bootstrapper?
+        /// True if the log was empty when this process started.
+        var hasBegunEmpty: Bool = false
         /// Set until the storage thread takes it.
         var log: OpenedLog?
         var listener: PeerListener?

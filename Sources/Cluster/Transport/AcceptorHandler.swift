@@ -236,7 +236,9 @@ final class AcceptorHandler: ChannelInboundHandler {
         let mismatch: NodeRefusal? = clusters?.compare(hello, of: identity, own: own)
         guard self.acceptsGeneration(of: hello, identity, context) else { return }
         if let refusal = self.ownRefusal
-            ?? Greeting.complaint(about: hello, certified: identity, own: own, security: security) ?? mismatch
+            ?? Greeting.complaint(
+                about: hello, certified: identity, own: own, local: self.surroundings.local, security: security)
+            ?? mismatch
         {
             return self.turnAway(identity, refusal, context)
         }

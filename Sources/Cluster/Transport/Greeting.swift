@@ -33,10 +33,18 @@ enum Greeting {
 
     /// Why the other side is rejected; nil when it is accepted. Both sides log this text, so it names the nodes.
     static func complaint(
-        about hello: PeerHello, certified peer: NodeIdentity, own: NodeIdentity, security: TransportSecurity
+        about hello: PeerHello, certified peer: NodeIdentity, own: NodeIdentity, local: LocalPeer,
+        security: TransportSecurity
     ) -> NodeRefusal? {
         self.mismatch(in: hello, certified: peer, own: own).map { NodeRefusal(.other, $0) }
+            ?? (Self.isOlder(hello, than: local.oldestLevel) ? NodeRefusal(ofOldNode: peer.name, by: own.name) : nil)
             ?? security.refusal(of: peer, level: hello.featureLevel)
+    }
+
+    /// 0.5.0 and 0.6.0 share level 7. Of the two, only 0.6.0 describes the cluster in the greeting of a server.
+    private static func isOlder(_ hello: PeerHello, than level: UInt32) -> Bool {
+        if hello.featureLevel < level { return true }
+        return level == 7 && hello.featureLevel == 7 && !hello.rpcAddress.isEmpty && !hello.hasCluster
     }
 
     private static func mismatch(in hello: PeerHello, certified peer: NodeIdentity, own: NodeIdentity) -> String? {
@@ -65,7 +73,7 @@ enum Greeting {
     static func remote(_ hello: PeerHello, _ identity: NodeIdentity, connection: UInt64) -> RemotePeer {
         RemotePeer(
             identity: identity, featureLevel: hello.featureLevel, rpcAddress: hello.rpcAddress,
-            datacenter: hello.datacenter, connection: connection, namesProcess: hello.hasProcess,
+            datacenter: hello.datacenter, connection: connection,
             claim: identity.role == .server ? GenerationGate.Claim(hello) : nil)
     }
 }

@@ -178,7 +178,8 @@ final class InitiatorHandler: ChannelInboundHandler {
         let mismatch: NodeRefusal? = clusters?.compare(hello, of: identity, own: own)
         self.claim = surroundings.local.generations.hear(hello, from: identity, surroundings.security, clusters)
         if let refusal = self.generationComplaint(about: identity)
-            ?? Greeting.complaint(about: hello, certified: identity, own: own, security: surroundings.security)
+            ?? Greeting.complaint(
+                about: hello, certified: identity, own: own, local: surroundings.local, security: surroundings.security)
             ?? mismatch
         {
             self.fail(refusal.text, refusal.code.reversed, context)
@@ -237,7 +238,7 @@ final class InitiatorHandler: ChannelInboundHandler {
     private func received(_ frame: FrameReader.Frame, _ context: ChannelHandlerContext) {
         guard case .message(let message) = frame else { return }
         if case .hello(let hello) = message.kind,
-            let refusal = NodeRefusal(hello, caller: self.connection.surroundings.security.identity.name)
+            let refusal = NodeRefusal(hello)
         {
             let surroundings = self.connection.surroundings
             if let peer = self.verified.identity {

@@ -131,8 +131,7 @@ public enum JoinClient {
         }
     }
 
-    /// A refusal of the proof or the name says more than that of a server that can't check them, such as an older one or one
-    /// without a leader.
+    /// A refusal of the proof or the name says more than that of a server that can't check them, such as one without a leader.
     private static func worth(of error: TransportError) -> Int {
         switch error {
         case .joinRefused: 3
@@ -143,13 +142,6 @@ public enum JoinClient {
     }
 
     private static func failure(in response: PeerResponse, _ request: Request, at address: String) -> TransportError {
-        if RefusalCode.isTooOld(forProof: response.error) {
-            let reason: String =
-                request.proof.isJWT
-                ? "this server's version has no auto_config: upgrade the servers, or join with a join token instead"
-                : "this server's version knows no join tokens with limits: upgrade the servers"
-            return .refused(address: address, reason: reason, code: .unable)
-        }
         guard request.proof.isJWT else { return .joinRefused(response.error) }
         return .refused(
             address: address, reason: response.error, code: response.failureKind.blamesRequest ? .other : .unable)
@@ -245,7 +237,7 @@ private final class JoinHandler: ChannelInboundHandler {
         switch message.kind {
         case .response(let response): self.answer.succeed(response)
         case .hello(let hello) where !hello.refusal.isEmpty:
-            let code: RefusalCode = NodeRefusal(hello, caller: "")?.code ?? .other
+            let code: RefusalCode = NodeRefusal(hello)?.code ?? .other
             self.answer.fail(
                 code == .unable
                     ? TransportError.unreachable(address: self.address, reason: hello.refusal, reached: .node)

@@ -51,19 +51,6 @@ public enum RefusalCode: UInt32, Sendable {
         default: self = .other
         }
     }
-
-    /// Servers of older versions send only a text. No other place may read one.
-    public init(ofOlderServer text: String, caller: String) {
-        let signs: [(text: String, code: RefusalCode)] = [
-            ("server \(caller) is from before", .beforeRecovery), ("is from before", .serverBeforeRecovery),
-            ("was shut out", .shutOut), ("was removed from the cluster", .removed),
-            ("key was replaced, and \(caller) has", .oldKey),
-        ]
-        self = text.hasPrefix("this server") ? .unable : signs.first { text.contains($0.text) }?.code ?? .other
-    }
-
-    /// True if a server can't parse a proof that this side has parsed. Only its version can be the cause.
-    static func isTooOld(forProof text: String) -> Bool { text.hasPrefix("\(CertificatesError.malformedToken(""))") }
 }
 
 /// A code for programs, and a text that both sides log.
@@ -73,12 +60,18 @@ public struct NodeRefusal: Sendable, Equatable {
 
     public init(_ code: RefusalCode, _ text: String) { (self.code, self.text) = (code, text) }
 
+    /// For a node from before the previous release.
+    public init(ofOldNode name: String, by own: String) {
+        self.init(
+            .other,
+            "\(name) runs a version before 0.6.0, and \(own) runs \(SeraiVersion.number): upgrade all nodes to 0.6.0 first, "
+                + "or stop all nodes and start the new version on their data")
+    }
+
     /// Nil if the greeting is no refusal.
-    init?(_ hello: PeerHello, caller: String) {
+    init?(_ hello: PeerHello) {
         if hello.refusal.isEmpty { return nil }
-        let code: RefusalCode? =
-            hello.refusalCode == 0
-            ? RefusalCode(ofOlderServer: hello.refusal, caller: caller) : RefusalCode(rawValue: hello.refusalCode)
+        let code: RefusalCode? = RefusalCode(rawValue: hello.refusalCode)
         self.init(
             code == .removed && hello.hasLeader_p ? (hello.mayReturn ? .mayReturn : .outlived) : code ?? .other,
             String(decoding: hello.refusal.utf8.prefix(2048), as: UTF8.self))

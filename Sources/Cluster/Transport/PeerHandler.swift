@@ -7,6 +7,8 @@ import Units
 /// What this process says about itself in greetings, in addition to its certificate.
 public struct LocalPeer: Sendable, Equatable {
     public var featureLevel: UInt32
+    /// The feature level of the oldest release whose nodes are accepted.
+    public var oldestLevel: UInt32
     /// `host:port` of this node's own listener; empty for agents, which have none.
     public var rpcAddress: String
     public var datacenter: String
@@ -17,7 +19,7 @@ public struct LocalPeer: Sendable, Equatable {
     public var clusters: ClusterGate?
 
     public init(
-        featureLevel: UInt32, rpcAddress: String = "", datacenter: String = "",
+        featureLevel: UInt32, oldestLevel: UInt32 = 0, rpcAddress: String = "", datacenter: String = "",
         generations: GenerationGate = GenerationGate(), identities: IdentityGuard? = nil,
         clusters: ClusterGate? = nil
     ) {
@@ -25,6 +27,7 @@ public struct LocalPeer: Sendable, Equatable {
         self.identities = identities
         self.generations = generations
         self.featureLevel = featureLevel
+        self.oldestLevel = oldestLevel
         self.rpcAddress = rpcAddress
         self.datacenter = datacenter
     }
@@ -39,8 +42,6 @@ public struct RemotePeer: Sendable, Hashable {
     public let datacenter: String
     /// Identifies the connection within this process; never reused.
     public let connection: UInt64
-    /// False for versions up to 0.4.0, which also know no generation that a restore has begun.
-    public var namesProcess: Bool = false
     /// Nil for a client agent.
     var claim: GenerationGate.Claim?
 }

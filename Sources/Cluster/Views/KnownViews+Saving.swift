@@ -108,7 +108,7 @@ extension KnownViews {
         for view in saved.views.prefix(settings.viewsMax) {
             let age: ViewAge = .init(restoredAt: now, lastContact: view.lastContact, unconfirmed: view.unconfirmed)
             self.views[view.topic] = View(
-                number: self.nextNumber(), asked: view.topic, lastUse: now, shared: SharedRows(view.rows),
+                number: self.nextNumber(), topic: view.topic, lastUse: now, shared: SharedRows(view.rows),
                 shown: (SharedRegistry(view.rows.registry), age), digest: view.rows.digest, index: view.index,
                 isRestored: true)
         }

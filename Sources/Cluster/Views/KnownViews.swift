@@ -16,8 +16,6 @@ public struct KnownViews: Sendable {
         case changed(ViewTopic)
         /// A refusal of the topic, for the log.
         case refused(ViewTopic, ClusterError)
-        /// For the log: a server of an older version has less than the agent has seen.
-        case serverIsBehind
         /// Call `save` after this time, instead of at a later time that was asked for.
         case save(after: Nanoseconds)
     }
@@ -32,8 +30,7 @@ public struct KnownViews: Sendable {
     struct View {
         /// Orders the views.
         let number: UInt64
-        /// The topic in requests: the topic itself, or its substitute if the server does not know it.
-        var asked: ViewTopic
+        let topic: ViewTopic
         var lastUse: Instant
         var shared: SharedRows = .init()
         var rows: PartialRegistry { self.shared.rows }
@@ -70,9 +67,6 @@ public struct KnownViews: Sendable {
     var directives: [Directive] = []
     private(set) var hasServer: Bool = false
     private var isAway: Bool = false
-    /// True if the server in use has an older version, and less than `position`. It may lag or have another history. Views
-    /// then keep their rows until it has caught up, but those without confirmed rows take what it has.
-    private var isServerBehind: Bool = false
     private var renewal: LeaseRenewal?
     private var lastNumber: UInt64 = 0
     /// The number of the last comparison, which several views share as their question.
@@ -120,7 +114,7 @@ public struct KnownViews: Sendable {
                 return .failed(.refused(.invalid, "the name is too long for a view"))
             }
             if !self.admit(topic, at: now) { return .failed(.tooManyViews) }
-            self.views[topic] = View(number: self.nextNumber(), asked: topic, lastUse: now)
+            self.views[topic] = View(number: self.nextNumber(), topic: topic, lastUse: now)
             self.ask(about: topic, at: now)
             self.makeRoom()
             return canWait && !self.isAway ? .pending : .failed(.noServers)
@@ -155,7 +149,7 @@ public struct KnownViews: Sendable {
         guard view.isFollowed, let question = view.question, let renewal = self.renewal, question.sent <= renewal.sent
         else { return view.shown?.age }
         var contact: Nanoseconds = renewal.serverContact
-        if let datacenter = view.asked.datacenter {
+        if let datacenter = view.topic.datacenter {
             guard let age = renewal.farAges[datacenter] else { return view.shown?.age }
             contact = Nanoseconds(age)
         }
@@ -179,12 +173,9 @@ public struct KnownViews: Sendable {
             self.note(renewal.position, at: now)
             self.removeUnused(at: now)
         case .using:
-            (self.hasServer, self.isAway, self.isServerBehind) = (true, false, false)
+            (self.hasServer, self.isAway) = (true, false)
             // This server may know or permit a topic that the last one has refused.
-            self.askAgain(at: now) { topic, view in
-                view.asked = topic
-                view.refusal?.until = .start
-            }
+            self.askAgain(at: now) { _, view in view.refusal?.until = .start }
         case .lost:
             let hadServer: Bool = self.hasServer
             self.hasServer = false
@@ -211,7 +202,7 @@ public struct KnownViews: Sendable {
             if unchanged.contains(UInt32(place)) {
                 self.answered(question, reply, about: topic, at: now)
             } else if self.views[topic]?.question?.number == question.number {
-                // Its own question brings the changes or the reason for a failure, also from an older server.
+                // Its own question brings the changes or the reason for a failure.
                 self.ask(about: topic, at: now)
             }
         }
@@ -238,15 +229,7 @@ public struct KnownViews: Sendable {
         case .mismatch:
             let error: ClusterError = .refused(.failed, "the rows from the server don't match its checksum")
             pause = self.refuse(&view, of: topic, error, at: now)
-        case .refused(let error, let isUnknownTopic):
-            if isUnknownTopic, view.asked == topic, let substitute = topic.olderSubstitute {
-                view.asked = substitute
-            } else {
-                pause = self.refuse(&view, of: topic, error, at: now)
-            }
-        case .tooOld:
-            if !self.isServerBehind { self.directives.append(.serverIsBehind) }
-            (self.isServerBehind, pause) = (true, .milliseconds(50))
+        case .refused(let error): pause = self.refuse(&view, of: topic, error, at: now)
         case .failed(let error):
             (view.failure, view.failures) = (error, view.failures + 1)
             if topic.datacenter != nil, view.shown == nil || view.isRestored { self.directives.append(.changed(topic)) }
@@ -305,12 +288,11 @@ public struct KnownViews: Sendable {
     private mutating func ask(about topic: ViewTopic, after pause: Nanoseconds = .zero, at now: Instant) {
         guard self.hasServer, let view = self.views[topic] else { return }
         var request: PeerRequest = .init()
-        request.view.kind = view.asked.kind
-        request.view.key = .init(view.asked.key)
+        request.view.kind = topic.kind
+        request.view.key = .init(topic.key)
         request.view.digest = .init(view.digest)
         request.view.index = view.digest.isEmpty ? 0 : view.index
-        let own: LogIndex = view.isRestored ? .zero : view.rows.registry.appliedIndex
-        request.view.applied = (self.isServerBehind ? own : self.position.applied).rawValue
+        request.view.applied = self.position.applied.rawValue
         if topic.datacenter != nil { request.view.applied = view.rows.registry.appliedIndex.rawValue }
         var wait: Nanoseconds = self.settings.wait
         // Alias checks follow nodes. They fail if nothing confirms the view, and a server without a leader renews no lease.

@@ -34,9 +34,7 @@ public struct ViewQuestion: Sendable {
             case state(PeerViewAnswer, PartialRegistry?)
             /// The difference does not lead to the server's state.
             case mismatch
-            case refused(ClusterError, isUnknownTopic: Bool)
-            /// A server of an older version has waited in vain to reach the agent's index.
-            case tooOld
+            case refused(ClusterError)
             /// The question has failed. Another attempt may help.
             case failed(ClusterError)
         }

@@ -76,12 +76,6 @@ struct InstanceRemoval {
         if self.api.cluster.identity.clusterServices.contains(id), registry.instance("consul", onNode: node) != nil {
             throw self.refusal("it stands for a server. Run serai leave there, or serai force-leave")
         }
-        // Such an agent would ignore the order, and obey it after its upgrade.
-        if [nil, "0.4.0", "0.4.0+dev"].contains(registry.node(named: node).value?.meta[SeraiVersion.metaKey]) {
-            throw self.refusal(
-                "its agent is too old for this. Deregister it there, or with /v1/catalog/deregister if the agent is gone"
-            )
-        }
         guard RemovalOrder.documents(on: node, in: registry).count < RemovalOrder.mostPerNode else {
             throw APIError(
                 429, "Too many removals wait for the agent of \"\(node)\". If it is gone, run serai force-leave -prune",

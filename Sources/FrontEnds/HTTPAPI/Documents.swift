@@ -27,9 +27,8 @@ extension HTTPAPI {
         }
     }
 
-    /// Returns once every server of the cluster supports documents. Other log entries that came with the same version
-    /// need this, too.
-    public func prepareServers(_ request: APIRequest, for level: UInt32 = Registry.documentsLevel)
+    /// See `DocumentStore.prepareServers`.
+    public func prepareServers(_ request: APIRequest, for level: UInt32 = Registry.baseLevel)
         async throws(APIError)
     {
         let documents = try self.documents(for: request)

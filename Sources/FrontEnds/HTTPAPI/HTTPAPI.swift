@@ -52,7 +52,6 @@ public final class HTTPAPI: Sendable {
     public let accounts: Accounts
     public let rateLimiter: RateLimiter
     let limitWarnings: LogThrottle = .init(every: .minutes(1))
-    let levelWarnings: LogThrottle = .init(every: .minutes(1))
     let mergeWarnings: LogThrottle = .init(every: .minutes(1))
     /// Programs repeat their registrations.
     let fieldWarnings: LogThrottle = .init(every: .hours(24), sourcesMax: 256)

@@ -74,7 +74,6 @@ enum ConfigHandlers {
         if isDry { return cut.map(APIResponse.bool(request, true).warning) ?? .bool(request, true) }
         let isWritten = try await api.write(request, needs: nil) {
             documents throws(ClusterError) in
-            try await documents.prepareServers(for: entry.featureLevel)
             guard entry.isPermissive, index == nil else { return try await documents.put(stored, ifModifiedAt: index) }
             return try await self.put(permissive: entry, documents)
         }

@@ -229,9 +229,6 @@ enum IntentionHandlers {
         let kind = ConfigEntry.Kind.serviceIntentions.rawValue
         let isMade = try await api.write(request, needs: .write(.intention, change.destination)) {
             documents throws(ClusterError) in
-            if case .put(let wanted) = change, wanted.peer != nil {
-                try await documents.prepareServers(for: ConfigEntry.extensionsLevel)
-            }
             return try await documents.change(kind, change.documentName) { _, registry throws(ClusterError) in
                 do throws(ConfigEntryError) {
                     return try registry.document(after: change)

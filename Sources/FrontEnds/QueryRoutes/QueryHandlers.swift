@@ -153,15 +153,9 @@ enum QueryHandlers {
         let secrets = try api.server.tokenSecrets
         do throws(APIError) {
             let isDone: Bool = try await api.write(request, needs: nil) { documents throws(ClusterError) in
-                var (stored, documents) = (query, documents)
+                var documents: DocumentStore = documents
                 documents.author = api.author(of: request)
-                do throws(ClusterError) {
-                    if query.hasReadableToken { try await documents.prepareServers(for: Registry.boundedLevel) }
-                    stored = try query.sealed(secrets)
-                } catch .refused(.unavailable, _) {
-                    // Older servers must be able to execute it. The leader seals the token after their upgrade.
-                }
-                return try await documents.put(stored.document, ifModifiedAt: index)
+                return try await documents.put(try query.sealed(secrets).document, ifModifiedAt: index)
             }
             if !isDone, index != nil { throw .otherIndex }
         } catch {

@@ -25,7 +25,9 @@ struct ServiceGraph {
     let entry: ConfigEntry?
 
     /// Checks only the entries that the change affects. An older conflict elsewhere does not block it.
-    var conflict: String? { self.rolloutConflict ?? self.chainConflict ?? self.protocolConflict ?? self.tokenConflict }
+    var conflict: String? {
+        self.permissiveConflict ?? self.chainConflict ?? self.protocolConflict ?? self.tokenConflict
+    }
 
     /// An intention without its provider would deny everybody.
     private var tokenConflict: String? {

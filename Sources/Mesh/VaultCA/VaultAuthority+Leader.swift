@@ -15,7 +15,6 @@ extension VaultAuthority {
         var failures = 0
         var lastWarning: UnixSeconds?
         var hasRemarked = false
-        var awaitsUpgrade = false
     }
 
     /// Whether the leader's last look at Vault has succeeded, according to this server's state. Nil without Vault.
@@ -52,19 +51,12 @@ extension VaultAuthority {
             } catch {
                 watch.failures += 1
                 // An answer of no use stays so, and Vault stores each certificate that it has signed for it.
-                let awaitsUpgrade = error.answer.text == DocumentStore.olderServers
-                let limit: Nanoseconds = .seconds(error.answer.kind == .invalid || awaitsUpgrade ? 256 : 10)
+                let limit: Nanoseconds = .seconds(error.answer.kind == .invalid ? 256 : 10)
                 wait = Backoff(from: .seconds(1), to: limit).shortest(after: watch.failures)
-                if awaitsUpgrade {
-                    await self.note(nil, &watch)
-                    if !watch.awaitsUpgrade {
-                        self.service.logger.warning("mesh CA: the root moves into Vault when all servers are upgraded")
-                    }
-                } else if case .refused(_, let text) = error {
+                if case .refused(_, let text) = error {
                     // All other errors are about the cluster, and others report them.
                     await self.note(text, &watch)
                 }
-                watch.awaitsUpgrade = awaitsUpgrade
             }
             watch.due = surroundings.now() + wait
         }

@@ -168,11 +168,6 @@ public final class VaultAuthority: Sendable {
 
     /// - Returns: false if the CA has changed since `before` was read.
     func store(_ next: MeshAuthority, after before: Stored?) async throws(ClusterError) -> Bool {
-        // The level is raised only now, because older servers can't return afterwards. A refused change must not cause
-        // that.
-        if next.state.isInVault {
-            try await DocumentStore(self.service.cluster).prepareServers(for: MeshAuthorityState.vaultLevel)
-        }
         guard try await self.service.replace(by: next, ifModifiedAt: before?.index ?? 0) else { return false }
         let (logger, old) = (self.service.logger, before?.authority)
         if let old, old.activeRoot != next.activeRoot { logger.notice("the mesh has a new root certificate") }

@@ -124,10 +124,8 @@ public struct MigrationRoutes: Sendable {
     static func store(_ record: MigrationRecord, over index: UInt64, _ api: HTTPAPI, _ request: APIRequest)
         async throws(APIError)
     {
-        let level: UInt32 = record.federation == nil ? Registry.copiesLevel : Registry.linksLevel
         let isWritten: Bool = try await api.write(request, needs: nil) { documents throws(ClusterError) in
-            try await documents.prepareServers(for: level)
-            return try await documents.put(record.document, ifModifiedAt: index)
+            try await documents.put(record.document, ifModifiedAt: index)
         }
         if !isWritten { throw APIError(409, "the migration has changed meanwhile: try again") }
     }

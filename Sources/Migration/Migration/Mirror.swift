@@ -241,9 +241,7 @@ final class Mirror: Sendable {
             present: try await self.newest().registry, sealer: self.sealer,
             datacenter: self.cluster.identity.datacenter,
             now: SystemClock.wallTime())
-        let translation: Translation = try await NIOThreadPool.singleton.runIfActive { Translation(state, for: target) }
-        try await DocumentStore(self.cluster).prepareServers(forImported: translation.rows)
-        return translation
+        return try await NIOThreadPool.singleton.runIfActive { Translation(state, for: target) }
     }
 
     /// The copy may be all that is left of a lost Consul. So an empty or foreign one must not replace it.

@@ -47,11 +47,6 @@ struct ServerSnapshots: SnapshotAPI {
                     "the restore leaves out a part of Consul's backup",
                     metadata: ["what": "\(note.text)", "names": "\(note.names.first.joined(separator: ","))"])
             }
-            if backup.imported != nil {
-                try await DocumentStore(self.server).prepareServers(forImported: backup.state)
-            } else if backup.state.needsExtensionsLevel {
-                try await DocumentStore(self.server).prepareServers(for: ConfigEntry.extensionsLevel)
-            }
             former = try await self.formerStates.keepPresent()
             self.logger.notice("the state from before the restore is kept", metadata: ["file": "\(former)"])
             var state: Registry = backup.state

@@ -9,11 +9,6 @@ extension Registry {
     public static let followingChecksLevel: UInt32 = 7
     public static let sessionCheckType: String = "session"
 
-    /// True if a check would follow this session.
-    public func hasChecks(following create: LogSessionCreate) -> Bool {
-        self.checkCount(following: create.name, on: create.node, upTo: 1) > 0
-    }
-
     func checkCount(following name: String, on node: String, upTo limit: Int) -> Int {
         self.checksBySession.count == 0 ? 0 : self.checksBySession.count(in: sessionGroup(name, on: node), upTo: limit)
     }

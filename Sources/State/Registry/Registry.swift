@@ -273,6 +273,9 @@ extension Registry {
             try self.applyRestoreCommit(commit, &context)
             return .ok(true)
         case .setFeatureLevel(let level):
+            guard level.level <= Self.highestLevel else {
+                throw .stop(.unknownCommand("feature level \(level.level)", LogIndex(context.index)))
+            }
             self.featureLevel = max(self.featureLevel, level.level)
             return .ok(true)
         case .revokeNode(let node):

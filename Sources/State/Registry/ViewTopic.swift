@@ -81,14 +81,6 @@ extension ViewTopic {
         case .far: []
         }
     }
-
-    /// A topic that contains all rows of this one, for servers that don't know this one. Nil if there is none.
-    public var olderSubstitute: ViewTopic? {
-        switch self {
-        case .service, .node, .nodes, .services, .checks, .keys, .documents, .meshService, .meshGateways, .far: nil
-        case .meshNames: .services
-        }
-    }
 }
 
 // The encoding of topics in messages.

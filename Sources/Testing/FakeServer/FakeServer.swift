@@ -64,5 +64,10 @@ extension FakeServer {
     public func leaderAddress() async -> String { "" }
     public func peerAddresses() async -> [String] { [] }
     public func raftStatus() async throws(ClusterError) -> PeerRaftStatus { throw .noLeader }
-    public func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) { throw .noLeader }
+    /// A state with documents passes the gate for the base level, and keeps its own level.
+    public func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) {
+        guard request.kind == .raiseFeatureLevel, self.currentView?.registry.hasDocuments == true else {
+            throw .noLeader
+        }
+    }
 }

@@ -17,7 +17,6 @@ private final class Source: Sendable {
         var refusal: (code: UInt32, text: String)?
         var isCutOff = false
         /// Topics of this kind number and higher are unknown.
-        var firstUnknownKind = UInt32.max
         /// True if the next differences are corrupted.
         var isLying = false
         var questions: [PeerViewRequest] = []
@@ -65,8 +64,7 @@ private final class Source: Sendable {
         let view = request.view
         self.state.withLock { $0.questions.append(view) }
         let end = SystemClock.now() + .milliseconds(UInt64(view.waitMs))
-        guard let topic = ViewTopic(kind: view.kind, key: Array(view.key)),
-            view.kind < self.state.withLock({ $0.firstUnknownKind })
+        guard let topic = ViewTopic(kind: view.kind, key: Array(view.key))
         else { return .failure(.invalid, "unknown") }
         while true {
             let (registry, refusal, isCutOff) = self.state.withLock { ($0.registry, $0.refusal, $0.isCutOff) }
@@ -215,29 +213,6 @@ extension PeerResponse {
         let views = self.views(of: source) { $0.firstTime = .milliseconds(500) }
         defer { views.stop() }
         await #expect(throws: ClusterError.noLeader) { try await views.view(of: self.topic, timeout: .seconds(60)) }
-    }
-
-    @Test func aServerThatDoesNotKnowATopicIsAskedForOneThatHasAllOfIt() async throws {
-        let source = Source()
-        source.state.withLock { $0.firstUnknownKind = ViewTopic.meshNames.kind }
-        source.register("web", before: "")
-        source.register("web-proxy", before: "web")
-        let views = self.views(of: source)
-        defer { views.stop() }
-        func registry() async throws -> Registry {
-            try await views.view(of: .meshNames, timeout: .seconds(40)).view.registry
-        }
-        #expect(try await registry().meshNames().value == ["web": ["web-proxy"]])
-        #expect(try await registry().allServices().value.count == 2)
-        // The next server has a newer version.
-        source.state.withLock { $0.firstUnknownKind = .max }
-        views.handle(.using("s2"))
-        // The topic itself has no nodes, its substitute has them.
-        for _ in 0..<40_000 where try await !registry().allNodes().value.isEmpty {
-            try await Task.sleep(nanoseconds: 1_000_000)
-        }
-        #expect(try await registry().allNodes().value.isEmpty)
-        #expect(try await registry().meshNames().value == ["web": ["web-proxy"]])
     }
 
     @Test func rowsThatAreNotWhatTheServerSaysAreNeverShown() async {

@@ -23,14 +23,14 @@ import Units
 
     @Test func aLeaderThatStopsAtALowerLevelIsNoSuccess() async throws {
         await #expect(throws: ClusterError.self) {
-            try await DocumentStore(self.cluster).prepareServers(for: Registry.boundedLevel)
+            try await DocumentStore(self.cluster).prepareServers(for: Registry.highestLevel)
         }
-        self.cluster.level(is: Registry.boundedLevel)
-        try await DocumentStore(self.cluster).prepareServers(for: Registry.boundedLevel)
+        self.cluster.level(is: Registry.highestLevel)
+        try await DocumentStore(self.cluster).prepareServers(for: Registry.highestLevel)
     }
 
     @Test func theFirstWriteRaisesTheFeatureLevelAndLaterOnesAskNobody() async throws {
-        self.cluster.level(is: 1)
+        self.cluster.level(is: Registry.baseLevel - 1)
         let store = DocumentStore(self.cluster)
         #expect(try await store.put(self.document("1")) == .done)
         #expect(self.cluster.steps == ["raise", "write by n1"])
@@ -38,8 +38,8 @@ import Units
         #expect(self.cluster.steps == ["raise", "write by n1", "write by n1"])
     }
 
-    @Test func besideAServerOfAnOlderVersionNothingIsWritten() async throws {
-        self.cluster.level(is: 1)
+    @Test func nothingIsWrittenIfTheLevelCannotBeRaised() async throws {
+        self.cluster.level(is: Registry.baseLevel - 1)
         self.cluster.refusesLevel = true
         let store = DocumentStore(self.cluster)
         let refusal = ClusterError.refused(.unavailable, "upgrade first")
@@ -150,7 +150,7 @@ private final class DocumentCluster: FakeServer {
         nodeName: "n1", nodeUUID: "00000000-0000-8000-8000-000000000001", datacenter: "dc1", role: .server,
         advertiseAddress: "10.0.0.1", serverPort: 8300, httpPort: 8500, dnsPort: 8600)
 
-    init() { self.level(is: Registry.documentsLevel) }
+    init() { self.level(is: Registry.baseLevel) }
 
     func level(is level: UInt32) {
         self.state.withLock { state in
@@ -211,7 +211,7 @@ private final class DocumentCluster: FakeServer {
         try self.state.withLock { state throws(ClusterError) in
             state.steps.append("raise")
             if state.refusesLevel { throw .refused(.unavailable, "upgrade first") }
-            _ = try state.apply { $0.setFeatureLevel.level = Registry.documentsLevel }
+            _ = try state.apply { $0.setFeatureLevel.level = Registry.baseLevel }
         }
     }
 

@@ -30,15 +30,15 @@ import Units
 
     @Test func aClusterWithItsFirstKeyWaitsForNobody() {
         let first = ClusterSecret.generate()
-        let progress = KeyProgress(first, reports: self.reports(self.has(first), .tooOld, .silent), agents: [:])
+        let progress = KeyProgress(first, reports: self.reports(self.has(first), .failed("full"), .silent), agents: [:])
         #expect(progress.step == .none && !progress.mayAdvance)
     }
 
     @Test func eachServerMustHaveTheSameFile() {
-        let reports = self.reports(self.has(self.sharing), self.has(.generate()), .silent, .tooOld, .failed("full"))
+        let reports = self.reports(self.has(self.sharing), self.has(.generate()), .silent, .failed("full"))
         let progress = KeyProgress(self.sharing, reports: reports, agents: ["a": false])
-        #expect(progress.waiting.map(\.node) == ["s2", "s3", "s4", "s5"])
-        #expect(progress.waiting.map(\.isMissing) == [false, true, true, false])
+        #expect(progress.waiting.map(\.node) == ["s2", "s3", "s4"])
+        #expect(progress.waiting.map(\.isMissing) == [false, true, false])
     }
 
     @Test func serversAreLeftBehindOnlyByAMajority() {
@@ -58,11 +58,11 @@ import Units
 
     @Test func agentsAreWaitedForUntilTheyHaveConnectedWithTheNewCertificate() throws {
         let secret = try self.issuing
-        let server = self.has(secret, ("done", 5, 1, 1), ("done", 5, 2, 1), ("old", 4, 1, 1), ("slow", 5, 1, 1))
-        let agents = ["done": true, "off": false, "old": true, "away": true, "went": false]
+        let server = self.has(secret, ("done", 5, 1, 1), ("done", 5, 2, 1), ("slow", 5, 1, 1))
+        let agents = ["done": true, "off": false, "away": true, "went": false]
         let progress = KeyProgress(secret, reports: self.reports(server), agents: agents, certified: ["went"])
-        #expect(progress.waiting.map(\.node) == ["away", "off", "old", "slow"])
-        #expect(progress.waiting.filter(\.isMissing).map(\.node) == ["off", "old"])
+        #expect(progress.waiting.map(\.node) == ["away", "off", "slow"])
+        #expect(progress.waiting.filter(\.isMissing).map(\.node) == ["off"])
         #expect(progress.certified == ["done", "went"])
     }
 

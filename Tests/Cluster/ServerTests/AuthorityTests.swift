@@ -118,6 +118,14 @@ import Units
             })
     }
 
+    @Test(arguments: [("0.4.0+dev", true), ("0.5.0", true), ("0.6.0", false), (SeraiVersion.number, false)])
+    func anAgentFromBeforeThePreviousReleaseIsKnownByItsNode(version: String, isOld: Bool) {
+        var (single, batch): (LogCommand, LogCommand) = (.init(), .init())
+        single.register.node.meta[SeraiVersion.metaKey] = version
+        batch.batch.commands = [single]
+        #expect(Server.isOfOldAgent(single) == isOld && Server.isOfOldAgent(batch) == isOld)
+    }
+
     @Test func anAgentWritesNoKeysSessionsOrDecisionsOfTheLeader() {
         #expect(!self.mayWrite { $0.kvPut.key = .init("k".utf8) })
         #expect(!self.mayWrite { $0.sessionDestroy.ids = ["x"] })

@@ -89,21 +89,6 @@ import Units
         #expect(foreign.handler.seen.signings == 0 && agent.handler.seen.signings == 0)
     }
 
-    /// Like older servers, the recorder reads every proof as a join token.
-    @Test func aServerThatKnowsNoJWTIsNamedAsOlder() async throws {
-        let cluster = try TestCluster()
-        let server = try await TestServer(cluster, handler: Recorder(authority: cluster.authority))
-        #expect(await self.refusalOfJWT(by: server, trusting: cluster).contains("version has no auto_config"))
-    }
-
-    @Test func anOlderServerDoesNotHideTheReasonOfAnother() async throws {
-        let cluster = try TestCluster()
-        let refusing = try await TestServer(cluster, handler: Recorder(authority: nil))
-        let older = try await TestServer(cluster, handler: Recorder(authority: cluster.authority))
-        #expect(await self.refusalOfJWT(by: refusing, then: older.address, trusting: cluster).hasSuffix("not here"))
-        await older.stop()
-    }
-
     @Test func aTokenThatIsNoGoodIsRefusedBeforeAnyServerIsAsked() async throws {
         let cluster = try TestCluster()
         let server = try await TestServer(cluster, handler: Recorder(authority: cluster.authority))

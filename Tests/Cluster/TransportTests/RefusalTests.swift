@@ -68,15 +68,28 @@ import Units
         await listener.shutdown()
     }
 
+    /// The caller is a server unless `address` is empty. Servers describe their cluster since 0.6.0.
     @Test(arguments: [
-        ("node s2 (7) was removed from the cluster", RefusalCode.removed),
-        ("node s2 (7) was shut out of the cluster by an operator", .shutOut),
-        ("server s2 is from before the recovery on s1", .beforeRecovery),
-        ("server s1 is from before the recovery on s3", .serverBeforeRecovery),
-        ("the cluster's key was replaced, and s2 has no certificate of the new CA", .oldKey),
-        ("this server has no leader", .unable), ("too many requests", .other),
+        (UInt32(6), "", false, false), (6, "127.0.0.1:8300", false, false), (7, "127.0.0.1:8300", false, false),
+        (7, "127.0.0.1:8300", true, true), (7, "", false, true), (8, "127.0.0.1:8300", true, true),
     ])
-    func theTextsOfOlderServersAreRead(text: String, code: RefusalCode) {
-        #expect(RefusalCode(ofOlderServer: text, caller: "s2") == code)
+    func aNodeFromBeforeThePreviousReleaseIsToldTheStep(
+        level: UInt32, address: String, describes: Bool, isAccepted: Bool
+    ) async throws {
+        let cluster: TestCluster = try TestCluster()
+        let listener: PeerListener = try await PeerListener.start(
+            address: "127.0.0.1", port: 0, security: TransportSecurity(cluster.credentials(.server, "server-1", 1)),
+            local: LocalPeer(featureLevel: 8, oldestLevel: 7), handler: Recorder(), group: group, settings: patient,
+            logger: silent)
+        let gate = ClusterGate(datacenter: "dc1", isDrill: false) { describes ? PeerCluster() : nil }
+        let pool: PeerPool = try PeerPool(
+            security: TransportSecurity(cluster.credentials(address.isEmpty ? .agent : .server, "caller", 2)),
+            local: LocalPeer(featureLevel: level, rpcAddress: address, clusters: gate), group: group, logger: silent)
+        let target: String = "127.0.0.1:\(listener.port)"
+        let failure: TransportError? = try await callFailure(pool.connection(to: target))
+        let text: String = NodeRefusal(ofOldNode: "caller", by: "server-1").text
+        #expect(failure == (isAccepted ? nil : .refused(address: target, reason: text, code: .other)))
+        pool.shutdown()
+        await listener.shutdown()
     }
 }

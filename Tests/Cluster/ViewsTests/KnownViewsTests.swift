@@ -154,7 +154,7 @@ private final class Agent {
             case .cancel(let number): self.questions = self.questions.filter { $0.value.number != number }
             case .changed(let topic): self.changed.append(topic)
             case .save(let time): self.saves.append(time)
-            case .refused, .serverIsBehind: break
+            case .refused: break
             }
         }
     }
@@ -414,15 +414,6 @@ private final class Agent {
             #expect(try later.response(topic).view.difference.isEmpty, "\(topic.text)")
             #expect(later.questions[topic]?.request.view.applied == self.agent.registry.appliedIndex.rawValue)
         }
-    }
-
-    @Test func anOlderServerThatIsBehindTakesNoViewBackButFillsNewOnes() throws {
-        var refusal: PeerResponse = .init()
-        (refusal.errorCode, refusal.error) = (503, "this server's state is too old")
-        try self.agent.answer(.nodes, with: .success(refusal))
-        self.agent.take(.renewed(LeaseRenewal(sent: self.agent.now, serverContact: .zero, position: nil)))
-        #expect(self.agent.questions[.nodes]?.request.view.applied == self.agent.registry.appliedIndex.rawValue)
-        #expect(self.agent.look(.services) == "pending" && self.agent.questions[.services]?.request.view.applied == 0)
     }
 
     @Test func savedRowsCountOnlyWhenNoServerCanBeAsked() throws {

@@ -167,7 +167,7 @@ private actor WritingCluster: FakeServer {
     init(_ catalog: TestCatalog) {
         self.registry = catalog.registry
         var command = LogCommand()
-        command.setFeatureLevel.level = Registry.documentsLevel
+        command.setFeatureLevel.level = Registry.baseLevel
         _ = try? self.registry.apply(Self.envelope(command), at: self.registry.appliedIndex.next, term: Term(1))
     }
 

@@ -3,6 +3,7 @@ import AccessPolicy
 import Authentication
 import ClusterAPI
 import HTTPAPI
+import PreparedQueries
 import Protocol
 import Registry
 import Synchronization
@@ -184,7 +185,7 @@ private let management = #""Policies":[{"Name":"global-management"}]"#
 }
 
 @Suite(.inBothRoles) struct QueryTokenTests {
-    @Test("A query's token is readable for older servers, and sealed when there are none. It counts in both forms")
+    @Test("A query's token is sealed, also one that old data has readable. It counts in both forms")
     func sealing() async throws {
         let access = AccessFixture()
         let (cluster, root) = (access.fixture.cluster, await access.bootstrap())
@@ -201,10 +202,10 @@ private let management = #""Policies":[{"Name":"global-management"}]"#
             }
         }
         await create("old")
+        let stored: PreparedQuery = try #require(
+            registry().documents(PreparedQuery.kind).value.first.flatMap { PreparedQuery($0) })
+        cluster.apply(DocumentStore.putting(stored.opened(cluster.tokenSecrets).document))
         #expect(try readable() == 1)
-        var level = LogCommand()
-        level.setFeatureLevel.level = Registry.boundedLevel
-        cluster.apply(level)
         await create("new")
         #expect(try readable() == 1)
         #expect(await access.ask("GET", "query/old/execute", as: "").body.contains("10.0.0.9"))

@@ -59,9 +59,6 @@ import Testing
         let far: String = "\(Self.all)/exact?source=peer:west/web&destination=api"
         let local: String = "\(Self.all)/exact?source=web&destination=api"
         let body: String = #"{"SourceName":"web","SourcePeer":"west","DestinationName":"api","Action":"allow"}"#
-        var level: LogCommand = .init()
-        level.setFeatureLevel.level = ConfigEntry.extensionsLevel
-        self.fixture.cluster.apply(level)
         #expect(await self.fixture.put(far, body).short == "200 true")
         #expect(await self.fixture.put(local, body).status == 400)
         #expect(await self.fixture.ask("POST", Self.all, body).status == 500)

@@ -189,9 +189,9 @@ class Peer:
         self.cluster = json.loads(self.server.serai("debug", "log", "-format=json").stdout)["cluster"]
         self.id = int.from_bytes(uuid.UUID((self.data / "node-id").read_text().strip()).bytes[:8], "big")
 
-    def hello(self, cluster=None, name="agent-1", role="agent", version=1):
+    def hello(self, cluster=None, name="agent-1", role="agent", version=1, level=7):
         who = field(3, cluster or self.cluster) + field(4, self.id) + field(5, name) + field(6, role)
-        return frame(field(2, field(1, version) + who))
+        return frame(field(2, field(1, version) + field(2, level) + who))
 
     def talk(self, *pieces, protocol="serai-peer-1", has_certificate=True, seconds=SECONDS):
         """As `converse`, over TLS."""
@@ -251,6 +251,11 @@ def test_false_greetings(peer):
     peer.is_turned_away("does not match the certificate", peer.hello(role="server"))
     peer.is_turned_away("does not match the certificate", peer.hello(name="server-1"))
     peer.is_turned_away("protocol version 2", peer.hello(version=2))
+
+
+def test_a_node_from_before_the_last_release_is_told_the_step(peer):
+    peer.is_turned_away("upgrade all nodes to 0.6.0 first, or stop all nodes", peer.hello(level=6))
+    peer.is_logged("agent-1 runs a version before 0.6.0")
 
 
 def test_an_agent_may_not_do_what_servers_do(peer):

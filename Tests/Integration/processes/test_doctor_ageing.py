@@ -53,26 +53,30 @@ def test_a_server_that_starts_from_a_copy_of_its_data_directory(folder):
         assert server.get("/v1/kv/colour?raw&stale") == 1
 
 
-def older_program(path):
-    """Writes the present program with another version. A released one would take 20 minutes to build."""
+def newer_program(path):
+    """Writes the present program with a higher version."""
     number = run(SERAI, "version").stdout.split()[1].removeprefix("v")
-    older = re.sub(r"[1-9]", lambda digit: str(int(digit[0]) - 1), number, count=1)
+    newer = re.sub(r"[1-8]", lambda digit: str(int(digit[0]) + 1), number, count=1)
     # Swift keeps a short string in two words of eight bytes.
-    first_words = [text.encode()[:8].ljust(8, b"\0") for text in (number, older)]
+    first_words = [text.encode()[:8].ljust(8, b"\0") for text in (number, newer)]
     path.write_bytes(pathlib.Path(SERAI).read_bytes().replace(*first_words))
     path.chmod(0o700)
-    assert older in run(path, "version").stdout
+    assert newer in run(path, "version").stdout
 
 
 def test_an_upgrade_that_is_not_finished(folder):
     cluster, program = Cluster(folder, PRODUCTION.sized(3, 1)), folder / "serai"
-    older_program(program)
+    newer = folder / "newer" / "serai"
+    newer.parent.mkdir()
+    newer_program(newer)
+    program.symlink_to(SERAI)
+    cluster.servers[0].program = [newer]
     for node in cluster.nodes[1:]:
         node.program = [program]
     with cluster:
         asked, behind, reader = cluster.servers[0], cluster.nodes[1:], cluster.token('operator = "read"')
         program.unlink()
-        program.symlink_to(SERAI)
+        program.symlink_to(newer)
         while behind:
             finding = doctor.finds(asked, "mixed-versions", *behind, token=reader, only=True)
             before = {node: node.pid for node in cluster.nodes}

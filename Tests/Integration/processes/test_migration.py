@@ -84,7 +84,6 @@ def test_nothing_moves_before_the_start_and_a_wrong_start_says_why(cluster, cons
 def test_no_machine_moves_while_a_server_has_missed_the_start(cluster, consul):
     leader = cluster.leader()
     late = next(server for server in cluster.servers if server is not leader)
-    # The first migration raises the feature level, and that needs all servers, too.
     late.send(signal.SIGSTOP)
     try:
         done = leader.serai("migrate", "start", "-consul", consul.servers[0].url, check=False)

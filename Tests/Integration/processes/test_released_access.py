@@ -1,4 +1,5 @@
 # takes: 80 s
+# needs: previous
 """This version goes on with the tokens, journal and audit files of released versions: see ../upgrades/README.md."""
 
 import gzip
@@ -7,7 +8,7 @@ import access
 import pytest
 from answers import restored
 from folders import files_in
-from harness import Token, eventually, run
+from harness import Token, eventually, find_previous, run
 from releases import RELEASES
 
 # The first release had no access control.
@@ -42,8 +43,17 @@ def test_tokens_keep_their_rights_and_the_records_go_on(release, folder):
 
 
 @pytest.mark.parametrize("release", UNSEALED, ids=str)
-def test_files_become_private_and_the_token_of_a_query_is_sealed(release, folder):
-    """The token stays readable while a server may be an old one."""
+def test_files_become_private(release, folder):
+    cluster = release.cluster(folder, "access", servers=3, agents=1)
+    cluster.deny_by_default()
+    with cluster:
+        public = {file.path.name for node in cluster.nodes for file in files_in(node.data) if not file.is_private}
+        assert public <= {"ca.pem", "node.pem"}
+
+
+@pytest.mark.parametrize("release", UNSEALED, ids=str)
+def test_a_low_level_is_raised_and_the_token_of_a_query_is_sealed(release, folder):
+    """0.6.0 keeps the level of old data while a server is missing, and stores the token readable."""
 
     def places():
         backup = server.ask("/v1/snapshot")
@@ -54,9 +64,9 @@ def test_files_become_private_and_the_token_of_a_query_is_sealed(release, folder
     cluster = release.cluster(folder, "access", servers=3, agents=1)
     cluster.deny_by_default()
     server, second, third = cluster.servers
+    for node in cluster.nodes:
+        node.program = [*cluster.program[:-1], find_previous()]
     with cluster:
-        public = {file.path.name for node in cluster.nodes for file in files_in(node.data) if not file.is_private}
-        assert public <= {"ca.pem", "node.pem"}
         # A leader knows nothing about the version of a server that it has not met since its start.
         secret = server.put("/v1/acl/token", {"Policies": [{"Name": "builtin/global-read-only"}]})["SecretID"]
         cluster.stop()
@@ -66,8 +76,16 @@ def test_files_become_private_and_the_token_of_a_query_is_sealed(release, folder
         query = {"Name": "sealed", "Token": secret, "Service": {"Service": "consul"}}
         path = "/v1/query/" + server.post("/v1/query", query)["ID"]
         cluster.serai("snapshot", "save", folder / "readable.snap")
-        assert "the backup" in places(), "the token was sealed while an old server could be in the cluster"
+        assert "the backup" in places(), "0.6.0 has sealed the token"
 
+        for each in (server, second):
+            each.kill()
+        for node in cluster.nodes:
+            node.program = cluster.program
+        for each in (server, second):
+            each.start(wait=False)
+        # The leader needs no word from the third server.
+        eventually(lambda: server.logged("feature level raised") or second.logged("feature level raised"), seconds=60)
         third.start(wait=False)
         eventually(places, lambda found: not found, seconds=120)
         cluster.serai("snapshot", "restore", folder / "readable.snap")

@@ -109,10 +109,10 @@ def test_a_script_at_a_terminal_is_not_asked(cluster, backup):
     assert agent.ask("/v1/kv/precious").status == 404
 
 
-def test_an_older_server_restores_only_when_that_is_meant(backup):
+def test_a_server_that_cannot_compare_restores_only_when_that_is_meant(backup):
     seen = []
 
-    class Older(http.server.BaseHTTPRequestHandler):
+    class Plain(http.server.BaseHTTPRequestHandler):
         def answer(self):
             seen.append((self.command, self.path))
             if self.command == "PUT":
@@ -123,13 +123,13 @@ def test_an_older_server_restores_only_when_that_is_meant(backup):
 
         do_GET = do_PUT = do_POST = answer
 
-    with http.server.HTTPServer(("127.0.0.1", 0), Older) as server:
+    with http.server.HTTPServer(("127.0.0.1", 0), Plain) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         command = [SERAI, "snapshot", "restore", f"-http-addr=127.0.0.1:{server.server_port}"]
         done = run(*command, "-dry-run", backup, check=False)
-        assert done.returncode == 1 and "older version" in done.stderr and "PUT" not in dict(seen)
+        assert done.returncode == 1 and "can't be compared" in done.stderr and "PUT" not in dict(seen)
         done = run(*command, backup)
-        assert done.stdout == "Restored snapshot\n" and "older version" in done.stderr
+        assert done.stdout == "Restored snapshot\n" and "can't be compared" in done.stderr
         assert seen[-1] == ("PUT", "/v1/snapshot")
         server.shutdown()
 

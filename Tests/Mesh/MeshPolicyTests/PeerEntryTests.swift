@@ -16,7 +16,6 @@ struct PeerEntryTests {
             return shelf.registry.decision(from: "web", at: "west", to: "api", request: request, fallback: .allow).value
         }
         #expect(actions == [.allow, .deny])
-        #expect(shelf.registry.needsExtensionsLevel)
     }
 
     @Test func noLocalEntryAppliesToTheServiceOfAPeer() throws {

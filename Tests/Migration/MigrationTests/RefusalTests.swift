@@ -30,6 +30,5 @@ struct RefusalTests {
         #expect(String(decoding: taken.body, as: UTF8.self).contains("builtin/lua"))
         // No `mesh` entry allows it.
         #expect(taken.isPermissive)
-        #expect(translation.rows.needsExtensionsLevel)
     }
 }

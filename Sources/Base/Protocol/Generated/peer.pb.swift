@@ -1743,6 +1743,9 @@ public nonisolated struct PeerRaftAdmin: Sendable {
 
   public var name: String = String()
 
+  /// 0.6.0 ignores it, and raises the level to 7
+  public var featureLevel: UInt32 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum Kind: SwiftProtobuf.Enum, Swift.CaseIterable {
@@ -1754,7 +1757,7 @@ public nonisolated struct PeerRaftAdmin: Sendable {
     case promote // = 4
     case snapshot // = 5
 
-    /// to the highest that all servers speak
+    /// to `feature_level`, and at least to the base level
     case raiseFeatureLevel // = 6
     case UNRECOGNIZED(Int)
 
@@ -5494,7 +5497,7 @@ nonisolated extension PeerKeyConnection: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension PeerRaftAdmin: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RaftAdmin"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{3}node_id\0\u{1}address\0\u{1}name\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{3}node_id\0\u{1}address\0\u{1}name\0\u{3}feature_level\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -5506,6 +5509,7 @@ nonisolated extension PeerRaftAdmin: SwiftProtobuf.Message, SwiftProtobuf._Messa
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.nodeID) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.address) }()
       case 4: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 5: try { try decoder.decodeSingularUInt32Field(value: &self.featureLevel) }()
       default: break
       }
     }
@@ -5524,6 +5528,9 @@ nonisolated extension PeerRaftAdmin: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if !self.name.isEmpty {
       try visitor.visitSingularStringField(value: self.name, fieldNumber: 4)
     }
+    if self.featureLevel != 0 {
+      try visitor.visitSingularUInt32Field(value: self.featureLevel, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -5532,6 +5539,7 @@ nonisolated extension PeerRaftAdmin: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if lhs.nodeID != rhs.nodeID {return false}
     if lhs.address != rhs.address {return false}
     if lhs.name != rhs.name {return false}
+    if lhs.featureLevel != rhs.featureLevel {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

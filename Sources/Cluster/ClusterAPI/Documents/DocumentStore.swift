@@ -6,8 +6,7 @@ import Units
 /// Reads and writes documents. These are the data that the cluster stores by kind and name, apart from the catalog and
 /// the keys, such as config entries, prepared queries and settings.
 ///
-/// All documents are written here. A server of an older version without documents would stop at a log entry that
-/// contains one. So each write first makes sure that every server of the cluster supports them.
+/// All documents are written here. Each write first makes sure that the cluster has the base level.
 public struct DocumentStore: Sendable {
     /// The result of a write.
     public enum Outcome: Sendable, Equatable {
@@ -217,20 +216,21 @@ public struct DocumentStore: Sendable {
 
     public static let olderServers = "some servers have an older version that can't store this: upgrade them first"
 
-    /// Returns once the cluster has this feature level, and raises the level if necessary. Throws `refused` with status
-    /// 503 while the cluster contains a server of an older version.
+    /// The one gate for mixed clusters. Returns once the cluster has this feature level, and raises the level if necessary.
+    /// Throws `refused` with status 503 while a server lacks the level, or has not said that it has it.
     ///
-    /// Servers of that older version can't return afterwards. So this must happen only at a user's request, or to
-    /// protect a secret that is stored in the clear. In all other cases, check `Registry.featureLevel` first.
-    public func prepareServers(for level: UInt32 = Registry.documentsLevel) async throws(ClusterError) {
+    /// Above the base level, servers of the previous release can't return afterwards. So ask for such a level only at a user's
+    /// request. In all other cases, check `Registry.featureLevel` first.
+    public func prepareServers(for level: UInt32 = Registry.baseLevel) async throws(ClusterError) {
         // The feature level never decreases, so an old state that has it is sufficient.
-        if self.cluster.currentView?.registry.featureLevel ?? 0 >= level { return }
-        if try await self.registry().featureLevel >= level { return }
+        var known: UInt32? = self.cluster.currentView?.registry.featureLevel
+        if known == nil { known = try await self.registry().featureLevel }
+        if known ?? 0 >= level { return }
         var request = PeerRaftAdmin()
-        request.kind = .raiseFeatureLevel
+        (request.kind, request.featureLevel) = (.raiseFeatureLevel, level)
         try await self.cluster.raftAdmin(request)
-        // The leader raises the level as far as all servers can go, and each success includes documents.
-        if level <= Registry.documentsLevel { return }
+        // A leader of the previous release reports success at its own level.
+        if level <= Registry.baseLevel { return }
         guard try await self.registry().featureLevel >= level else {
             throw .refused(.unavailable, Self.olderServers)
         }

@@ -72,7 +72,6 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
             leases.note(
                 keep.node, isOwner: owner.isEmpty || isOwner, isFirst: keep.isFirst, Coordinate(keep.coordinate),
                 at: now)
-            if leases.hasOlderServer { response.ack.spreadMs = 0 }
             if leases.isDismissing { return "this server is stopping" }
             if leases.reports.isCutOff(from: leader, in: term, at: now) { return "this server can't call the leader" }
             if leases.moves.count > 0, !keep.isFirst {
@@ -132,7 +131,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
             guard let ack = await self.ports.call(request, of: leader, timeout: .seconds(5))?.ack else { return }
             self.ports.withLeases { leases in
                 leases.reports.answered(by: leader.id)
-                (leases.moves, leases.hasOlderServer) = ((ack.moveTo, ack.moves), ack.spreadMs == 0)
+                leases.moves = (ack.moveTo, ack.moves)
             }
         }
         return isNews ? leader : nil
@@ -142,7 +141,8 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
     public func answer(_ report: PeerLeaseReport) -> PeerResponse {
         self.hold(leasesOf: report.names)
         var response: PeerResponse = .init()
-        response.ack.spreadMs = self.ports.withLeases { $0.hasOlderServer } ? 0 : 1
+        // With 0, a server of 0.6.0 would give its agents the times of a small cluster.
+        response.ack.spreadMs = 1
         let now: Instant = self.ports.surroundings.now()
         let surplus: (target: String, rate: Double)? = self.ports.withLeases { leases in
             leases.census.note(

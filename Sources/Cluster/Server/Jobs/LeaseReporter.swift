@@ -15,10 +15,6 @@ struct LeaseReporter: RepeatedJob {
         server.writeHistory.withLock { $0.tick(server.storageTimes.quantile(0.99)) }
         server.noticeRestore()
         let configuration: Configuration = server.currentConfiguration
-        if server.isLeader {
-            let levels: [UInt32] = configuration.voters.compactMap { server.peers.featureLevel(of: $0.id) }
-            server.withLeases { $0.hasOlderServer = levels.contains { $0 < Registry.copiesLevel } }
-        }
         // Agents know only the voters, so none can move to a learner.
         let address: String = configuration.isVoter(server.nodeID) ? server.settings.address : ""
         guard let leader = server.agentService.reportLeases(from: address) else { return }

@@ -49,7 +49,7 @@ struct SecretSealer: RepeatedJob {
         guard let view = self.server.currentView,
             let command = try self.tokens.sealing(in: view.registry, self.server.tokenSecrets)
         else { return false }
-        try await DocumentStore(self.server).prepareServers(for: Registry.boundedLevel)
+        try await DocumentStore(self.server).prepareServers()
         let result = try await self.server.propose(
             command, identity: self.server.identity.nodeName, timeout: .seconds(10))
         let results = result.batch.results.dropLast()

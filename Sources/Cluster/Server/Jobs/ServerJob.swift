@@ -62,6 +62,7 @@ extension Server: JobPorts {
     var jobs: [any ServerJob] {
         let own: [any ServerJob] = [
             LeaseReporter(server: self),
+            LevelRaiser(server: self),
             HistoryNamer(server: self),
             CertificateRenewer(server: self),
             self.keyRotation,

@@ -117,7 +117,7 @@ extension MemberPorts {
         case .snapshot:
             _ = self.ask(.input(.snapshotNow))
             return Server.acknowledged
-        case .raiseFeatureLevel: return await self.raiseFeatureLevel(within: .seconds(5))
+        case .raiseFeatureLevel: return await self.raiseFeatureLevel(to: admin.featureLevel, within: .seconds(5))
         case .UNRECOGNIZED: return .failure(.invalid, "unknown request")
         }
     }

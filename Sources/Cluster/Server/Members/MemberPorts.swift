@@ -24,7 +24,7 @@ public protocol MemberPorts: JobPorts, AgentPorts {
     /// Nil without a response. A response may report an error.
     func send(_ request: PeerRequest, to address: String, timeout: Nanoseconds) async -> PeerResponse?
     func survey(of addresses: [String]) async -> Survey
-    func raiseFeatureLevel(within time: Nanoseconds) async -> PeerResponse
+    func raiseFeatureLevel(to level: UInt32, within time: Nanoseconds) async -> PeerResponse
     /// The client agents that have connected since an earlier `count`. Nil if no node has.
     func agents(greetedAfter count: UInt64) -> (bindings: [NodeBinding], count: UInt64)?
 

@@ -11,7 +11,6 @@ public final class PeerDirectory: Sendable {
     private struct State {
         /// The feature level of each server.
         var levels: [NodeID: UInt32] = [:]
-        var possibleHeirs: Set<NodeID> = []
         /// The address that each server last reported.
         var said: [NodeID: String] = [:]
         /// Addresses that take precedence over the configuration.
@@ -25,7 +24,6 @@ public final class PeerDirectory: Sendable {
         var called: [NodeID: Instant] = [:]
 
         mutating func forget(_ id: NodeID) {
-            self.possibleHeirs.remove(id)
             (self.levels[id], self.said[id], self.moved[id]) = (nil, nil, nil)
             (self.configured[id], self.reached[id], self.called[id]) = (nil, nil, nil)
         }
@@ -56,10 +54,6 @@ public final class PeerDirectory: Sendable {
     @discardableResult
     func introduce(_ peer: RemotePeer) -> String? {
         guard peer.identity.role == .server, !peer.rpcAddress.isEmpty else { return nil }
-        self.state.withLock { state in
-            state.possibleHeirs.remove(peer.identity.nodeID)
-            if peer.namesProcess { state.possibleHeirs.insert(peer.identity.nodeID) }
-        }
         return self.introduce(peer.identity.nodeID, at: peer.rpcAddress, level: peer.featureLevel)
     }
 
@@ -103,9 +97,6 @@ public final class PeerDirectory: Sendable {
     func silence(of id: NodeID, at now: Instant) -> Nanoseconds {
         now.since(self.state.withLock { $0.reached[id] } ?? self.start)
     }
-
-    /// True if the server has introduced itself with a version that knows the generation of a restore.
-    func canBeHeir(_ id: NodeID) -> Bool { self.state.withLock { $0.possibleHeirs.contains(id) } }
 
     /// Nil when the server has not introduced itself yet.
     func featureLevel(of id: NodeID) -> UInt32? { self.state.withLock { $0.levels[id] } }

@@ -46,7 +46,6 @@ enum CatalogHandlers {
         command.register = register
         // The leader refuses this too, but only after the rights of each check were looked at.
         if register.checks.count > 16, let reason = Registry().refusal(of: command) { throw APIError(400, reason) }
-        try await api.prepareSessionChecks(for: command, request)
         guard register.skipNodeUpdate, register.node.address.isEmpty,
             request.caller.permits(.write(.node, register.node.name))
         else {

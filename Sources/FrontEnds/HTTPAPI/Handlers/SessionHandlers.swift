@@ -24,7 +24,6 @@ enum SessionHandlers {
         create.id = randomUUID(api.surroundings)
         var command = LogCommand()
         command.kind = .sessionCreate(create)
-        try await api.prepareSessionChecks(for: command, request)
         let result = try await api.propose(command, request)
         guard case .sessionID(let id)? = result.kind else {
             throw APIError(500, "the servers returned an unexpected result for the session")

@@ -76,8 +76,6 @@ enum TxnHandlers {
         guard let room = api.settings.responseBytes.reserve(size, for: request.lane.account.owner) else {
             throw api.refusal(of: request.lane, by: .responseBytes)
         }
-        // Below this level, the servers would keep more and more results.
-        if registry.keepsEnoughResults { try await api.prepareServers(request, for: Registry.boundedLevel) }
         return room
     }
 

@@ -286,7 +286,6 @@ public final class MeshAuthorityService: Sendable {
     ) async throws(ClusterError) -> Document {
         let documents = DocumentStore(self.cluster, now: self.surroundings.now)
         var unchanged: Document?
-        var lacksLevel: Bool = false
         let outcome = try await documents.change(MeshAuthorityState.kind, MeshAuthorityState.name) {
             _, registry throws(ClusterError) in
             guard asSecondary == (registry.primaryDatacenter != nil) else {
@@ -297,12 +296,6 @@ public final class MeshAuthorityService: Sendable {
             do throws(CertificatesError) {
                 changed = try body(
                     stored.map { MeshAuthority($0.0, sealer: self.sealer) }, stored?.1.modifyIndex ?? 0)
-                if registry.featureLevel < MeshAuthorityState.largeRootKeysLevel,
-                    try changed?.state.holdsLargeRootKey() == true, try stored?.0.holdsLargeRootKey() != true
-                {
-                    lacksLevel = true
-                    return .keep
-                }
             } catch {
                 throw ClusterError(changingAuthority: error)
             }
@@ -312,10 +305,6 @@ public final class MeshAuthorityService: Sendable {
             }
             return .put(
                 Document(kind: MeshAuthorityState.kind, name: MeshAuthorityState.name, body: changed.state.json))
-        }
-        if lacksLevel {
-            try await documents.prepareServers(for: MeshAuthorityState.largeRootKeysLevel)
-            return try await self.change(asSecondary: asSecondary, body)
         }
         if let unchanged { return unchanged }
         if case .refused(let failure) = outcome { throw .refused(.failed, failure.text) }

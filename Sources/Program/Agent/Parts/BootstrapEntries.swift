@@ -54,11 +54,6 @@ struct BootstrapEntries: Sendable {
             stored = entry.with(privateKey: sealed)
         }
         let document = stored.document
-        if entry.featureLevel > Registry.documentsLevel,
-            try await self.documents.read(entry.kind.rawValue, entry.documentName) == nil
-        {
-            try await self.documents.prepareServers(for: entry.featureLevel)
-        }
         var (isThere, isReadable) = (false, false)
         let outcome = try await self.documents.change(entry.kind.rawValue, entry.documentName) {
             existing, registry throws(ClusterError) in

@@ -214,7 +214,6 @@ struct DatacenterLeave: AsyncParsableCommand {
 extension APIClient {
     fileprivate func datacenters(timeout: TimeAmount) async throws -> [DatacenterStatus] {
         let reply: AgentReply = try await self.send(.GET, DatacenterStatus.path, timeout: timeout)
-        if reply.status == 404 { throw Self.tooOld }
         try reply.demandSuccess(failing: "Error listing datacenters")
         return try reply.decoded([DatacenterStatus].self)
     }
@@ -224,15 +223,9 @@ extension APIClient {
     ) async throws -> AgentReply {
         let reply: AgentReply = try await self.send(
             method, "/v1/operator/datacenter/" + rest, body: body, timeout: .seconds(300))
-        // An unknown name has this status too.
-        if reply.status == 404, try await self.send(.GET, DatacenterStatus.path).status == 404 { throw Self.tooOld }
         try reply.demandSuccess(failing: failing)
         reply.showWarning()
         return reply
-    }
-
-    static var tooOld: CommandFailure {
-        CommandFailure("Error! This node or its server has an older version: upgrade it first")
     }
 }
 

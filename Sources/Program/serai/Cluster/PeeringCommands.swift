@@ -46,10 +46,6 @@ private struct PeeringOrder: Encodable {
     func send(_ route: String, _ api: APIOptions, failing: String) async throws -> AgentReply {
         let reply: AgentReply = try await api.client().send(
             .POST, "/v1/peering/" + route, body: JSONText.body(self), timeout: .seconds(300))
-        // An unknown name has this status too.
-        if reply.status == 404, try await api.client().send(.GET, "/v1/peerings").status == 404 {
-            throw APIClient.tooOld
-        }
         try reply.demandSuccess(failing: "\(failing) for \(self.PeerName)")
         return reply
     }

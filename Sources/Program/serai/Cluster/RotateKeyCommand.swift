@@ -136,9 +136,6 @@ struct ClusterKeyStatus: AsyncParsableCommand {
 extension KeyStatus {
     fileprivate init(from client: APIClient, failing: String) async throws {
         let reply = try await client.send(.GET, Self.path)
-        if reply.status == 404 {
-            throw CommandFailure("\(failing): this node or its server has an older version: upgrade it first")
-        }
         try reply.demandSuccess(failing: failing)
         self = try reply.decoded(KeyStatus.self)
     }

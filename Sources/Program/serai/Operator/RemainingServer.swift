@@ -30,8 +30,8 @@ struct RemainingServer {
             } catch StorageError.locked(_, let process) {
                 guard let answer = try await Self.ask(.look, in: directory) else {
                     throw CommandFailure(
-                        "Error! \(directory) is in use by another process (\(process)), which does not respond. Servers of "
-                            + "version 0.3.0 and older never do. Stop it, and run this command again.")
+                        "Error! \(directory) is in use by another process (\(process)), which does not respond. "
+                            + "Stop it, and run this command again.")
                 }
                 guard case .situation(var situation, let ticket) = answer else { throw Self.failure(answer) }
                 situation.own?.place = directory

@@ -115,8 +115,7 @@ struct SnapshotList: AsyncParsableCommand {
             answer = try await self.api.client().demand(
                 .GET, "/v1/operator/backups", query: Listing.query(self.api, []), failing: "Error listing backups")
         } catch let error as APIClientError where error.refusal?.status != 403 {
-            let why = error.refusal?.status == 404 ? "Error! The agent or its server has an older version" : "\(error)"
-            throw CommandFailure("\(why)\n\(program) snapshot list DIRECTORY and s3://BUCKET/PREFIX need no server.")
+            throw CommandFailure("\(error)\n\(program) snapshot list DIRECTORY and s3://BUCKET/PREFIX need no server.")
         }
         if self.api.format == .json { return Output.line(answer.text) }
         let status = try answer.decoded(BackupStatus.self)

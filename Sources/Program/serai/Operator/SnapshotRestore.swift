@@ -178,7 +178,7 @@ struct SnapshotRestore: AsyncParsableCommand {
         return revision != "serai"
     }
 
-    /// The comparison has a route of its own: an older server would pass over a parameter of the restore, and restore.
+    /// The comparison has a route of its own: Consul would pass over a parameter of the restore, and restore.
     /// - Returns: nil after a warning, if the restore may work without a comparison.
     private func preview(_ backup: BackupInput, _ client: APIClient) async throws -> RestorePreview? {
         let path = "/v1/snapshot/preview"
@@ -190,11 +190,6 @@ struct SnapshotRestore: AsyncParsableCommand {
             // The restore would be refused for the same reason.
             if [400, 403].contains(error.refusal?.status) { throw error }
             reason = error.refusal?.text ?? error.description
-        }
-        // An older node may close the connection before it has read a large body.
-        let status = try await client.respond(.POST, path, query: [], body: nil, timeout: .seconds(30)).status
-        if status == 404 || status == 405 {
-            reason = "the agent or its server has an older version of Serai. Ask an upgraded server"
         }
         if try await self.isConsul(client) {
             // Consul checks only the archive. It stores what is in it, crashes, and does not start again.

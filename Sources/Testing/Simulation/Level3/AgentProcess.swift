@@ -174,7 +174,7 @@ final class AgentProcess: @unchecked Sendable {
             self.later(question.pause) { self.send(question) }
         case .cancel(let number):
             if let open = self.questions.removeValue(forKey: number), let open { open.connection.cancel(open.call) }
-        case .changed, .serverIsBehind: break
+        case .changed: break
         case .refused(let topic, let error): self.fleet.fail("I25", "a server refuses \(topic.text): \(error)")
         case .save(let time):
             self.saveGeneration += 1

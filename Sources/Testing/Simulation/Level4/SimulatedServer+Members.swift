@@ -60,7 +60,7 @@ extension SimulatedServer: MemberPorts {
         }
     }
 
-    func raiseFeatureLevel(within time: Nanoseconds) async -> PeerResponse {
+    func raiseFeatureLevel(to level: UInt32, within time: Nanoseconds) async -> PeerResponse {
         .failure(.failed, "the simulated operator sets the feature level")
     }
 

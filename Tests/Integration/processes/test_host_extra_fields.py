@@ -1,5 +1,5 @@
 # takes: 40 s
-"""Requests that did what was meant in an earlier release still do."""
+"""Requests with harmless extra fields or parameters do what was meant."""
 
 import pytest
 from harness import PRODUCTION, eventually
