@@ -12,7 +12,6 @@ public struct HTTPAPISettings: Sendable {
     public var maximumWait = Nanoseconds.seconds(600)
     /// The maximum size of one KV value in bytes.
     public var kvMaximumValue = ByteCount(524_288)
-    public var keyNames: KeyNames = .auto
     /// The maximum size of a transaction's body in bytes.
     public var txnMaximumBody = ByteCount(524_288)
     public var txnMaximumOperations = 128

@@ -396,9 +396,6 @@ enum ConfigurationKeys {
             "disable_http_unprintable_char_filter", .negatedFlag(\.http.refusesUnprintablePaths), default: "false",
             "accept paths with unprintable characters"),
         .used(
-            "kv_key_names", .choice(\.http.keyNames, "auto, exact or clean"), default: "`auto`",
-            "on servers: what a key name with `//`, `.` or `..` means: `auto`, `exact` or `clean`; only in Serai"),
-        .used(
             "http_config.response_headers", .headers(\.http.responseHeaders),
             "headers for every response that does not have them"),
         .used(

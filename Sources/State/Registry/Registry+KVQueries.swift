@@ -54,9 +54,6 @@ extension Registry {
         return isFound
     }
 
-    /// The index at which exactly this key or tree was deleted. Nil once its tombstone is gone.
-    public func deletionIndex(ofKey key: ByteKey) -> UInt64? { self.tombstones.get(key)?.index }
-
     public var kvCount: Int { self.kv.count }
 
     private func prefixAnswer<Value: Sendable>(_ value: Value, _ prefix: ByteKey, _ highest: UInt64) -> Answer<Value> {

@@ -93,7 +93,7 @@ import Testing
         settings.refusesUnprintablePaths = false
         let fixture = APIFixture(settings: settings)
         #expect(await fixture.put("/v1/kv/\(key)?exact", "v").body == "true")
-        #expect(await fixture.get("/v1/kv/\(key)?raw").body == "v")
+        #expect(await fixture.get("/v1/kv/\(key)?exact&raw").body == "v")
         #expect(await fixture.get("/v1/kv/?keys").body.split(separator: ",").count == 1)
         guard case .kvPut(let put)? = fixture.cluster.proposals.first?.kind else {
             Issue.record("no put was proposed")

@@ -141,8 +141,9 @@ def test_the_client_of_java_keeps_its_connections(cluster, shop):
 
 def test_a_careless_path_finds_its_key_and_a_stored_key_stays_readable(cluster, node, shop):
     node.put("/v1/kv/shop/colour", "blue", token=shop)
-    for path in ("/shop/colour", "shop//colour", "%2Fshop%2Fcolour", "shop/./a/../colour"):
-        assert node.ask(f"/v1/kv/{path}?raw", token=shop).text == "blue"
+    assert node.ask("/v1/kv//shop/colour?raw", token=shop).text == "blue"
+    for path in ("shop//colour", "shop/./a/../colour"):
+        assert node.ask(f"/v1/kv/{path}?raw", token=shop).status == 404
     for query in ("recurse", "keys", "recurse&stale"):
         assert "shop/colour" in node.ask(f"/v1/kv//shop/?{query}", token=shop).text
     # The token's prefix must not lead to a key outside of it.
@@ -173,9 +174,9 @@ def test_a_write_changes_the_key_that_a_read_finds(node, shop):
         return json.loads(node.ask("/v1/kv/shop/w?keys", token=shop).text or "[]")
 
     assert put("/shop/w/a") == "true"
-    assert put(f"shop/w//a?cas={node.ask('/v1/kv/shop/w//a', token=shop).index}") == "true"
+    assert put(f"/shop/w/a?cas={node.ask('/v1/kv//shop/w/a', token=shop).index}") == "true"
     assert stored() == ["shop/w/a"]
-    put("shop/w//old?exact")
+    put("shop/w//old")
     put("shop/w/old")
     first, second = (json.loads(node.ask("/v1/session/create", method="PUT").text)["ID"] for _ in range(2))
     assert [put(f"shop/w//old?acquire={session}") for session in (first, second, first)] == ["true", "false", "true"]
@@ -198,35 +199,20 @@ def test_a_lock_and_an_import_take_odd_names(cluster):
     rows = [{"key": "/odd/k", "flags": 0, "value": "MQ=="}, {"key": "odd/k", "flags": 0, "value": "Mg=="}]
     agent.serai("kv", "import", json.dumps(rows))
     assert [agent.serai("kv", "get", key).stdout for key in ("//odd/k", "odd/k")] == ["1\n", "2\n"]
+    assert json.loads(agent.serai("kv", "export", "//odd/").stdout) == rows[:1]
     agent.serai("kv", "delete", "//odd/k")
 
 
-@pytest.mark.parametrize("held", ["./both/.lock?", "./both/.lock?exact&", "both/.lock?"])
-def test_a_lock_with_an_odd_name_waits_for_a_holder_of_either_spelling(cluster, held):
+def test_a_lock_with_an_odd_name_takes_only_the_clean_key(cluster):
     agent = cluster.agent()
     session = agent.put("/v1/session/create", {"LockDelay": "1ms"})["ID"]
-    assert agent.put(f"/v1/kv/{held}flags={0x2DDCCBC058A50C18}&acquire={session}") is True
-    key = held.partition("?")[0]
-    assert agent.get(f"/v1/kv/{key}")[0]["Key"] == key
+    assert agent.put(f"/v1/kv/both/.lock?flags={0x2DDCCBC058A50C18}&acquire={session}") is True
     waited = agent.serai("lock", "-timeout=1s", "./both", "echo got", check=False)
     assert (waited.returncode, waited.stdout) == (1, "")
     agent.put(f"/v1/session/destroy/{session}")
-    assert agent.serai("lock", "-timeout=5s", "./both", "echo $SERAI_LOCK_KEY").stdout == "./both/.lock\n"
-
-
-def test_a_lock_that_gives_up_says_what_it_could_not_release(cluster):
-    cluster.expect("Permission denied|refused")
-    agent = cluster.agent()
-    session = agent.put("/v1/session/create", {"LockDelay": "1ms"})["ID"]
-    assert agent.put(f"/v1/kv/stuck/.lock?flags={0x2DDCCBC058A50C18}&acquire={session}") is True
-    token = cluster.token('key_prefix "" { policy = "write" } session_prefix "" { policy = "write" }')
-    accessor = agent.get("/v1/acl/token/self", token=token)["AccessorID"]
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        waiting = pool.submit(agent.serai, "lock", "-timeout=5s", "./stuck", "true", token=token, check=False)
-        eventually(lambda: agent.ask("/v1/kv/./stuck/.lock?exact").status == 200)
-        agent.serai("acl", "token", "delete", "-id", accessor)
-    assert waiting.result().returncode == 1
-    assert "Lock release failed" in waiting.result().stderr
+    token = cluster.token('key_prefix "both/" { policy = "write" } session_prefix "" { policy = "write" }')
+    ran = agent.serai("lock", "-timeout=5s", "./both", "echo $SERAI_LOCK_KEY", token=token)
+    assert ran.stdout == "both/.lock\n" and "Warning" not in ran.stderr
 
 
 def test_a_semaphore_at_the_empty_prefix_has_the_keys_of_released_versions(cluster):
@@ -235,16 +221,6 @@ def test_a_semaphore_at_the_empty_prefix_has_the_keys_of_released_versions(clust
     assert agent.put("/v1/kv//.lock?exact", "taken") is True
     assert "does not match semaphore use" in agent.serai("lock", "-n=2", "/", "true", check=False).stderr
     agent.serai("kv", "delete", "//.lock")
-
-
-@pytest.mark.parametrize("prefix", ["./own/", "own/"])
-def test_a_lock_with_an_odd_name_needs_the_right_for_one_spelling(cluster, prefix):
-    cluster.expect("Permission denied|refused")
-    token = cluster.token(f'key_prefix "{prefix}" {{ policy = "write" }} session_prefix "" {{ policy = "write" }}')
-    ran = cluster.agent().serai("lock", "./own", "echo $SERAI_LOCK_KEY", token=token)
-    assert ran.stdout == f"{prefix}.lock\n"
-    assert f"Warning: {'own/' if prefix == './own/' else './own/'}.lock was not taken" in ran.stderr
-    assert cluster.agent().serai("lock", "./other", "true", token=token, check=False).returncode == 1
 
 
 def test_a_client_agent_gives_large_answers_in_bounded_memory(cluster, shop, folder):

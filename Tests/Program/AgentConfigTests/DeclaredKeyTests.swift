@@ -15,8 +15,6 @@ struct DeclaredKeyTests {
             "dns_config { recursor_strategy = \"x\" }",
             "dns_config.recursor_strategy: must be sequential or random, not x"
         ),
-        ("kv_key_names = \"exact\"", "accepted"),
-        ("kv_key_names = \"x\"", "kv_key_names: must be auto, exact or clean, not x"),
         ("ports { server = -1 }", "ports.server: can't be turned off"),
         ("alt_domain = \"a..b\"", "alt_domain: must be a domain name, not a..b"),
     ])

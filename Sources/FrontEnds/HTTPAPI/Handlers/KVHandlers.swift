@@ -9,23 +9,20 @@ import Threads
 import Units
 
 /// `/v1/kv/:key` (see Consul's API documentation, "KV"). A key is a sequence of bytes: the path after `/v1/kv/`,
-/// percent-decoded exactly once. Programs join paths carelessly, and Consul removes `//`, `.` and `..`. So such a name can stand for
-/// the clean one: see `KeySpelling`.
+/// percent-decoded exactly once. See `APIRequest.keyName`.
 enum KVHandlers {
     /// In bytes. Encoding many larger values would hold up an event loop, which may also carry Raft.
     private static var largestOnLoop: Int { 32 << 10 }
 
     static func get(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let (key, spelling): (ByteKey, KeySpelling?) = self.names(api, request)
+        let key = ByteKey(Array(request.keyName))
         if api.settings.listsKeysByRight, request.query.has("keys") || request.query.has("recurse") {
             try request.require(.init(.list, .key, .named(key)))
         }
         if request.query.has("keys") || request.query.has("recurse") { request.note(.init(.read, .key, .beneath(key))) }
-        if request.query.has("keys") { return try await self.keys(api, request, key, spelling) }
+        if request.query.has("keys") { return try await self.keys(api, request, key) }
         if request.query.has("recurse") {
-            let query: (Registry) -> Answer<[KVEntry]> = { registry in
-                spelling?.list(registry.kvEntries(prefix:), name: { $0.key }) ?? registry.kvEntries(prefix: key)
-            }
+            let query: (Registry) -> Answer<[KVEntry]> = { $0.kvEntries(prefix: key) }
             return try await api.read(request, query) { entries, mark in
                 api.response(to: request, with: entries, mark) {
                     self.reply(request, entries, mark)
@@ -33,10 +30,6 @@ enum KVHandlers {
             }
         }
         let asked = try self.admitRead(of: key, api, request).index
-        if let clean = spelling?.clean {
-            let query: (Registry) -> Answer<KVEntry?> = { $0.kvEntry(key).or($0.kvEntry(clean)) { $0 == nil } }
-            return try await api.read(request, query) { self.reply(api, request, $0, $1) }
-        }
         let quick: QuickAnswer = { view in
             let answer = view.reading { $0.kvEntry(key) }
             if answer.index <= asked || answer.value?.value.count ?? 0 > Self.largestOnLoop { return nil }
@@ -45,24 +38,11 @@ enum KVHandlers {
         return try await api.read(request, quick: quick, { $0.kvEntry(key) }) { self.reply(api, request, $0, $1) }
     }
 
-    /// The name that is read first, and both names if there are two. A name that the caller may not read is left out.
-    private static func names(_ api: HTTPAPI, _ request: APIRequest) -> (ByteKey, KeySpelling?) {
-        let key: ByteKey = .init(Array(request.rest))
-        guard let spelling = KeySpelling(request, api.settings.keyNames) else { return (key, nil) }
-        let isList: Bool = request.query.has("keys") || request.query.has("recurse")
-        // The rows of a list are filtered.
-        if isList, !api.settings.listsKeysByRight { return (key, spelling) }
-        let permitted: [ByteKey] = [key, spelling.clean].filter {
-            request.caller.permits(.init(isList ? .list : .read, .key, .named($0)))
-        }
-        return (permitted.first ?? key, permitted.count == 2 ? spelling : nil)
-    }
-
     /// Returns one key without waiting for a change.
     static func get(
         _ api: HTTPAPI, _ request: APIRequest, _ loop: any EventLoop, _ reply: @escaping Route.LoopReply
     ) throws(APIError) {
-        let key = ByteKey(Array(request.rest))
+        let key = ByteKey(Array(request.keyName))
         let options = try self.admitRead(of: key, api, request)
         let answer: @Sendable (Result<ReadView, ClusterError>) -> Void = { found in
             switch found {
@@ -122,20 +102,17 @@ enum KVHandlers {
     }
 
     private static func keys(
-        _ api: HTTPAPI, _ request: APIRequest, _ prefix: ByteKey, _ spelling: KeySpelling?
+        _ api: HTTPAPI, _ request: APIRequest, _ prefix: ByteKey
     ) async throws(APIError) -> APIResponse {
         let separator = ByteKey(request.query.first("separator") ?? request.query["seperator"])
         let caller = request.caller
         let query: (Registry) throws(APIError) -> Answer<Prefiltered<[ByteKey]>> = { registry in
             var isReduced = false
-            func keys(_ prefix: ByteKey) -> Answer<[ByteKey]> {
-                registry.kvKeys(prefix: prefix, separator: separator) { key in
-                    if caller.isUnlimited || key.isVisible(to: caller) { return true }
-                    isReduced = true
-                    return false
-                }
+            let answer: Answer<[ByteKey]> = registry.kvKeys(prefix: prefix, separator: separator) { key in
+                if caller.isUnlimited || key.isVisible(to: caller) { return true }
+                isReduced = true
+                return false
             }
-            let answer: Answer<[ByteKey]> = spelling?.list(keys, name: { $0 }) ?? keys(prefix)
             return answer.map { Prefiltered($0, isReduced: isReduced) }
         }
         return try await api.read(request, query) { found, mark in
@@ -148,13 +125,7 @@ enum KVHandlers {
     }
 
     static func put(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        var put: LogKVPut = try self.put(api, request)
-        let target: WrittenKey = try await WrittenKey(put, api, request)
-        put.key = .init(target.name.bytes)
-        if put.mode == .putAcquire, let other = target.afterRemoval ?? target.rival {
-            if let isHeld = try await target.acquire(put, api, request) { return .bool(request, isHeld) }
-            put.key = .init(other.bytes)
-        }
+        let put: LogKVPut = try self.put(api, request)
         let result: LogResult = try await api.propose(.with { $0.kvPut = put }, request)
         return self.put(try api.server, request, ByteKey(Array(put.key)), result)
     }
@@ -166,15 +137,16 @@ enum KVHandlers {
         var command = LogCommand()
         command.kind = .kvPut(try self.put(api, request))
         try api.propose(command, request, loop) { [request = request.withoutBody] result in
-            reply(result.response { self.put(server, request, ByteKey(Array(request.rest)), $0) })
+            reply(result.response { self.put(server, request, ByteKey(Array(request.keyName)), $0) })
         }
     }
 
     private static func put(_ api: HTTPAPI, _ request: APIRequest) throws(APIError) -> LogKVPut {
         try ReadOptions.check(request.query, api.settings)
-        if request.rest.isEmpty { throw .missingKey }
+        let key: ArraySlice<UInt8> = request.keyName
+        if key.isEmpty { throw .missingKey }
         var put = LogKVPut()
-        put.key = request.rest.withUnsafeBytes { Data(copying: $0) }
+        put.key = key.withUnsafeBytes { Data(copying: $0) }
         put.value = request.body.withUnsafeReadableBytes { Data(copying: $0) }
         if !request.query.isEmpty { try self.readMode(request.query, into: &put) }
         return put
@@ -220,10 +192,7 @@ enum KVHandlers {
     }
 
     static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        var command: LogCommand = try self.delete(api, request)
-        let target: WrittenKey = try await WrittenKey(command.kvDelete, api, request)
-        command.kvDelete.key = .init(target.name.bytes)
-        return self.delete(request, try await api.propose(command, request))
+        self.delete(request, try await api.propose(try self.delete(api, request), request))
     }
 
     static func delete(
@@ -237,11 +206,18 @@ enum KVHandlers {
     private static func delete(_ api: HTTPAPI, _ request: APIRequest) throws(APIError) -> LogCommand {
         try ReadOptions.check(request.query, api.settings)
         var delete = LogKVDelete()
-        delete.key = .init(request.rest)
+        delete.key = .init(request.keyName)
         if request.deletesTree {
             try self.refuseTogether(["recurse", "cas"], request.query)
+            // `/$NAME` with an empty variable must not delete all keys.
+            if delete.key.isEmpty, !request.rest.isEmpty {
+                throw APIError(
+                    400,
+                    "The prefix / would delete all keys: leave it out to do that, "
+                        + "or add ?exact to delete the keys that begin with a slash")
+            }
             delete.mode = .deleteTree
-        } else if request.rest.isEmpty {
+        } else if delete.key.isEmpty {
             throw .missingKey
         }
         if let text = request.query.first("cas") {
@@ -261,10 +237,17 @@ enum KVHandlers {
     }
 }
 
-extension Answer {
-    /// Takes the other value in place of a missing one. A blocking query then waits for both.
-    fileprivate func or(_ other: Answer, if isMissing: (Value) -> Bool) -> Answer {
-        guard isMissing(self.value) else { return self }
-        return Answer(value: other.value, index: max(self.index, other.index), watch: self.watch + other.watch)
+extension APIRequest {
+    /// The key or prefix that a path under `/v1/kv/` names: `/a` means `a`, as in Consul's clients. All other names mean
+    /// themselves, also `//a`, `%2Fa` and `/a?exact`.
+    ///
+    /// Consul redirects `a//b/` to `a/b/`. If they were one name, a deletion of `a/$EMPTY/b/` would reach another tree.
+    var keyName: ArraySlice<UInt8> {
+        let (name, slash): (ArraySlice<UInt8>, UInt8) = (self.rest, UInt8(ascii: "/"))
+        guard name.first == slash, name.dropFirst().first != slash, !self.query.has("exact"),
+            let route = self.target.utf8.firstRange(of: "/v1/kv/".utf8),
+            self.target.utf8[route.upperBound...].first == slash
+        else { return name }
+        return name.dropFirst()
     }
 }

@@ -18,18 +18,6 @@ extension APIRequest {
         self.received.match.entry?.traits.contains(.keepsPath) == true ? self.path : cleanedPath(self.path)
     }
 
-    /// The key that Consul would lead this path to. Nil if that is the key itself, and with `?exact`.
-    var cleanKey: ByteKey? {
-        var previous: UInt8 = .init(ascii: "/")
-        let isPlain: Bool = self.rest.allSatisfy { byte in
-            exchange(&previous, with: byte) != UInt8(ascii: "/")
-                || byte != UInt8(ascii: "/") && byte != UInt8(ascii: ".")
-        }
-        if isPlain || self.query.has("exact") { return nil }
-        let key: ArraySlice<UInt8> = cleanedPath([UInt8(ascii: "/")] + self.rest).dropFirst()
-        return key.elementsEqual(self.rest) ? nil : ByteKey(Array(key))
-    }
-
     public func redirection(to path: [UInt8]) -> APIResponse {
         let names = path.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
         var place = names.map { PercentEncoding.of(String(decoding: $0, as: UTF8.self)) }.joined(separator: "/")

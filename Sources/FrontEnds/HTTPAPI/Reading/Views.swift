@@ -32,8 +32,8 @@ extension ViewTopic {
     /// back in time. With access control, servers give keys to no agent.
     static func keys(_ request: APIRequest) -> ViewTopic? {
         guard request.caller.isUnlimited else { return nil }
-        guard request.query.has("recurse") || request.query.has("keys"), request.cleanKey == nil else { return nil }
-        return .keys(ByteKey(Array(request.rest)))
+        guard request.query.has("recurse") || request.query.has("keys") else { return nil }
+        return .keys(ByteKey(Array(request.keyName)))
     }
 }
 

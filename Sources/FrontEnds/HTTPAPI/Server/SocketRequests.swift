@@ -134,7 +134,7 @@ extension APIRequest {
     /// True for a request that has a handler for the event loop and does not wait. It takes only microseconds of work.
     /// Parameters that are not named here, also those of later versions, send a request to the general path.
     var isQuick: Bool {
-        guard self.route?.onLoop != nil, self.cleanKey == nil else { return false }
+        guard self.route?.onLoop != nil else { return false }
         return self.query.parameters.allSatisfy { parameter in
             switch parameter.name {
             case "consistent", "stale", "raw", "cas", "flags", "acquire", "release", "token", "dc", "wait", "max_stale",

@@ -66,13 +66,13 @@ struct KVGet: AsyncParsableCommand {
         let key = try KVPath.one(self.arguments, what: "KEY", emptyAllowed: self.keys || self.recurse)
         if key.isEmpty, !self.keys, !self.recurse { throw CommandFailure("Error! Missing KEY argument") }
         let client = try self.api.client()
-        var query: [(String, String?)] = []
+        var query: [(String, String?)] = KVPath.exactness(of: key)
         let needsOnlyNames: Bool = self.keys && !(self.recurse && self.detailed && self.api.format != .json)
         if needsOnlyNames {
             let separator: String = self.separator ?? (self.recurse ? "" : "/")
-            query = [("keys", nil), ("separator", separator)]
+            query += [("keys", nil), ("separator", separator)]
         } else if self.recurse {
-            query = [("recurse", nil)]
+            query += [("recurse", nil)]
         }
         if self.api.format == .json { query.append(("pretty", nil)) }
         let answer = try await client.send(.GET, KVPath.of(key), query: query)
@@ -241,7 +241,8 @@ struct KVDelete: AsyncParsableCommand {
 
     /// Nil if the list fails. That does not prevent the deletion.
     private func countKeys(below prefix: String) async -> Int? {
-        guard let answer = try? await self.api.client().send(.GET, KVPath.of(prefix), query: [("keys", nil)])
+        let query: [(String, String?)] = [("keys", nil)] + KVPath.exactness(of: prefix)
+        guard let answer = try? await self.api.client().send(.GET, KVPath.of(prefix), query: query)
         else { return nil }
         guard answer.status == 200 else { return answer.status == 404 ? 0 : nil }
         return (try? answer.decoded([String].self))?.count
@@ -257,7 +258,8 @@ struct KVExport: AsyncParsableCommand {
 
     func run() async throws {
         let prefix = try KVPath.one(self.arguments, what: "KEY", emptyAllowed: true)
-        let answer = try await self.api.listingClient().send(.GET, KVPath.of(prefix), query: [("recurse", nil)])
+        let query: [(String, String?)] = [("recurse", nil)] + KVPath.exactness(of: prefix)
+        let answer = try await self.api.listingClient().send(.GET, KVPath.of(prefix), query: query)
         if answer.status == 404 { return Output.line("[]") }
         try answer.demandSuccess(failing: "Error querying agent")
         let items = try answer.decoded([KVRow].self).map { entry in

@@ -59,7 +59,8 @@ struct LockCommand: AsyncParsableCommand {
         guard self.retries >= 0 else { throw CommandFailure("Number for '-monitor-retry' must be >= 0") }
         let timeLimit = try self.timeLimit()
         let client = try self.api.client()
-        let prefix = self.arguments[0].split(separator: "/").joined(separator: "/")
+        let path: String = .init(decoding: cleanedPath(Array(self.arguments[0].utf8)), as: UTF8.self)
+        let prefix: String = path.split(separator: "/").joined(separator: "/")
         self.tell(
             self.limit == 1
                 ? "Setting up lock at path: \(Self.key(prefix, ".lock"))"
@@ -73,7 +74,7 @@ struct LockCommand: AsyncParsableCommand {
             behavior: self.limit == 1 ? "release" : "delete")
         let store = LockStore(client: client, session: session.id, retries: self.retries)
         let watched = LockedRun(
-            command: self, holders: self.holders(of: prefix, store), events: sender,
+            command: self, holder: self.holder(of: prefix, store), events: sender,
             iterator: events.makeAsyncIterator())
         let renewal = Task { sender.yield(.lost(await session.keptAlive())) }
         do {
@@ -87,17 +88,12 @@ struct LockCommand: AsyncParsableCommand {
         await session.destroy()
     }
 
-    /// Consul's clients remove `.` and `..` from a prefix, and Serai 0.3 keeps them. Two locks exclude both.
-    private func holders(of prefix: String, _ store: LockStore) -> [any LockHolder] {
-        let clean: String = .init(decoding: cleanedPath(Array(prefix.utf8)).dropFirst(), as: UTF8.self)
-        var exact: LockStore = store
-        exact.isExact = true
-        return (clean == prefix ? [(prefix, store)] : [(prefix, exact), (clean, store)]).map {
-            prefix, store -> any LockHolder in
-            if self.limit == 1 { return KeyLock(store: store, key: Self.key(prefix, ".lock")) }
-            // The keys of the empty prefix begin with a slash, as in Serai 0.3. Consul refuses this prefix.
-            return Semaphore(store: prefix.isEmpty ? exact : store, prefix: prefix, limit: self.limit)
-        }
+    private func holder(of prefix: String, _ store: LockStore) -> any LockHolder {
+        if self.limit == 1 { return KeyLock(store: store, key: Self.key(prefix, ".lock")) }
+        var store: LockStore = store
+        // The keys of the empty prefix begin with a slash. Consul refuses this prefix.
+        store.isExact = prefix.isEmpty
+        return Semaphore(store: store, prefix: prefix, limit: self.limit)
     }
 
     private static func key(_ prefix: String, _ name: String) -> String { prefix.isEmpty ? name : prefix + "/" + name }
@@ -128,8 +124,7 @@ struct LockCommand: AsyncParsableCommand {
 /// The events during a command that runs under a lock, in the order in which they happen.
 enum LockEvent: Sendable {
     case acquired(LockGrant)
-    /// `isOutOfReach`: the token may not write the key, or Consul knows no key of this spelling.
-    case refused(String, isOutOfReach: Bool)
+    case refused(String)
     /// The time given by -timeout is over.
     case late
     /// The lock is not free.
@@ -144,10 +139,7 @@ enum LockEvent: Sendable {
 /// Runs a command under a lock: waits for the lock, runs the command, and releases the lock.
 final class LockedRun {
     private let command: LockCommand
-    /// One for each spelling of the prefix. They are acquired in this order.
-    private let wanted: [any LockHolder]
-    /// The holders that are acquired.
-    private var holders: [any LockHolder] = []
+    private let holder: any LockHolder
     private let events: AsyncStream<LockEvent>.Continuation
     private var iterator: AsyncStream<LockEvent>.Iterator
     private var isLate: Bool = false
@@ -158,11 +150,11 @@ final class LockedRun {
     private static let requestTime: Duration = .seconds(5)
 
     init(
-        command: LockCommand, holders: [any LockHolder], events: AsyncStream<LockEvent>.Continuation,
+        command: LockCommand, holder: any LockHolder, events: AsyncStream<LockEvent>.Continuation,
         iterator: AsyncStream<LockEvent>.Iterator
     ) {
         self.command = command
-        self.wanted = holders
+        self.holder = holder
         self.events = events
         self.iterator = iterator
     }
@@ -170,8 +162,8 @@ final class LockedRun {
     func run(_ timeLimit: Duration?) async throws {
         defer { self.tasks.forEach { $0.cancel() } }
         let grant = try await self.acquire(timeLimit)
-        let (events, retries) = (self.events, self.command.retries)
-        for holder in self.holders { self.spawn { events.yield(.lost(await holder.loss(retries: retries))) } }
+        let (holder, events, retries) = (self.holder, self.events, self.command.retries)
+        self.spawn { events.yield(.lost(await holder.loss(retries: retries))) }
         var failed = true
         var loss: String?
         self.command.tell("Starting handler")
@@ -202,34 +194,14 @@ final class LockedRun {
                 events.yield(.waiting)
             }
         }
-        var grant: LockGrant?
-        var skipped: [(key: String, reason: String)] = []
-        do {
-            for holder in self.wanted {
-                self.spawn { events.yield(await Self.outcome(ofAcquiring: holder, events)) }
-                switch await self.nextOfAcquisition() {
-                case .acquired(let next):
-                    self.holders.append(holder)
-                    grant = grant ?? next
-                    grant?.fence = next.fence
-                case .refused(let text, isOutOfReach: true): skipped.append((holder.key, text))
-                case .refused(let text, _), .lost(let text): throw CommandFailure("Lock acquisition failed: \(text)")
-                case .late, .waiting, .signal, .childEnded, .due, nil:
-                    throw CommandFailure("Shutdown triggered or timeout during lock acquisition")
-                }
-            }
-        } catch {
-            // The end of the session would start the lock delay.
-            if !self.holders.isEmpty {
-                do { try await self.release() } catch { Output.error("\(error)") }
-            }
-            throw error
+        let holder: any LockHolder = self.holder
+        self.spawn { events.yield(await Self.outcome(ofAcquiring: holder, events)) }
+        switch await self.nextOfAcquisition() {
+        case .acquired(let grant): return grant
+        case .refused(let text), .lost(let text): throw CommandFailure("Lock acquisition failed: \(text)")
+        case .late, .waiting, .signal, .childEnded, .due, nil:
+            throw CommandFailure("Shutdown triggered or timeout during lock acquisition")
         }
-        guard let grant else { throw CommandFailure("Lock acquisition failed: \(skipped.last?.reason ?? "")") }
-        for (key, reason) in skipped {
-            Output.error("Warning: \(key) was not taken, so its holders are not excluded: \(reason)")
-        }
-        return grant
     }
 
     /// The timeout limits the wait for other holders. A free lock is taken even if that takes longer.
@@ -248,7 +220,7 @@ final class LockedRun {
         -> LockEvent
     {
         do { return .acquired(try await holder.acquire { events.yield(.waiting) }) } catch {
-            return .refused("\(error)", isOutOfReach: [301, 403].contains((error as? APIClientError)?.refusal?.status))
+            return .refused("\(error)")
         }
     }
 
@@ -323,13 +295,12 @@ final class LockedRun {
 
     private func release() async throws {
         do {
-            for holder in self.holders.reversed() { try await holder.release() }
+            try await self.holder.release()
         } catch {
             throw CommandFailure("Lock release failed: \(error)")
         }
         do {
-            var gone: Bool = true
-            for holder in self.holders where try await !holder.cleanUp() { gone = false }
+            let gone: Bool = try await self.holder.cleanUp()
             self.command.tell(gone ? "Cleanup succeeded" : "Cleanup aborted, lock in use")
         } catch {
             throw CommandFailure("Lock cleanup failed: \(error)")

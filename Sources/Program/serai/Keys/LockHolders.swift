@@ -71,7 +71,7 @@ struct LockStore: Sendable {
     var session: String
     /// The maximum number of consecutive failures that are retried, with one second between them.
     var retries: Int
-    /// True if the server must not remove `.` and `..` from the keys.
+    /// True if the server must not drop the leading slash of the keys.
     var isExact: Bool = false
 
     struct Entries {

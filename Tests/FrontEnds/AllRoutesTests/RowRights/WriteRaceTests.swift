@@ -80,7 +80,7 @@ import Units
             sessions.append(await self.put(("session/create", #"{"Node":"n1","NodeChecks":[]}"#), self.root).text("ID"))
         }
         self.cluster.holdWrites()
-        #expect(await self.put(("kv//app/k?exact&acquire=\(sessions[0])", ""), self.root).body == "true")
+        #expect(await self.put(("kv/app/k?acquire=\(sessions[0])", ""), self.root).body == "true")
         #expect(await self.put(("kv//app/k?acquire=\(sessions[1])", ""), self.root).body == "false")
         #expect(await self.put(("kv//other/k?acquire=\(sessions[1])", ""), self.root).body == "true")
     }
