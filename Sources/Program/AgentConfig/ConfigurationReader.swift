@@ -62,7 +62,7 @@ struct ConfigurationReader {
             return
         }
         let bytes: [UInt8]
-        // The parser takes 4 MiB, and a file in UTF-16 has twice as many.
+        // The parser takes 4 MiB, and says so itself.
         do { bytes = try OpenFile(reading: path).readToEnd(atMost: 16 << 20) } catch { throw Self.failure(error) }
         try self.read(bytes, syntax: syntax, name: path)
     }

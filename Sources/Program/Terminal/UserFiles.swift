@@ -8,7 +8,7 @@ public enum UserFiles {
     /// The size limit of most files. The largest value of a key has 14 MiB, and a third more in Base64.
     public static let bytesMax: Int = 32 << 20
 
-    /// Reads a text file in any of the forms that `PlainText` knows. `-` is standard input.
+    /// Reads a text file in UTF-8. `-` is standard input.
     public static func text(_ path: String, atMost most: Int = Self.bytesMax) throws(FileFailure) -> String {
         try self.convert(path, atMost: most, PlainText.string)
     }

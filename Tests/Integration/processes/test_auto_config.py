@@ -292,6 +292,6 @@ def test_validate_says_what_an_agent_lacks(issuer, new_agent):
     agent = new_agent()
     done = run(SERAI, "validate", agent.write_config())
     assert "nothing to join with yet: auto_config.intro_token_file" in done.stdout + done.stderr
-    (agent.folder / "jwt").write_bytes(f"{introduce(agent, issuer)}\r\n".encode("utf-16"))
+    (agent.folder / "jwt").write_bytes(f"{introduce(agent, issuer)}\r\n".encode("utf-8-sig"))
     done = run(SERAI, "validate", agent.write_config())
     assert "nothing to join with" not in done.stdout + done.stderr

@@ -43,7 +43,7 @@ class AsConsul(Node):
     def write_config(self):
         """As an editor on Windows leaves it."""
         file = super().write_config()
-        file.write_bytes(json.dumps(self.config, indent=1).replace("\n", "\r\n").encode("utf-16"))
+        file.write_bytes(json.dumps(self.config, indent=1).replace("\n", "\r\n").encode("utf-8-sig"))
         return file
 
     def join(self):

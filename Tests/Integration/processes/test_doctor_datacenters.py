@@ -24,7 +24,7 @@ def linked(folder):
         pasted = far.serai("datacenter", "join", token, check=False)
         assert "Name a file" in pasted.stderr and token not in pasted.stderr
         assert "no datacenter token" in far.serai("datacenter", "join", "-", stdin="other", check=False).stderr
-        (folder / "token").write_bytes(f"{token[:60]}\r\n{token[60:]}\r\n".encode("utf-16"))
+        (folder / "token").write_bytes(f"{token[:60]}\r\n{token[60:]}\r\n".encode("utf-8-sig"))
         assert "dc1 is active" in far.serai("datacenter", "join", folder / "token").stdout
         eventually(lambda: up(near) == [1])
         yield first, near, far

@@ -45,7 +45,7 @@ def members(node, *options):
 
 def test_a_token_file_may_come_from_windows(cluster, folder):
     server = cluster.servers[0]
-    for encoding in ("utf-8-sig", "utf-16"):
+    for encoding in ("utf-8-sig", "utf-8"):
         (folder / "token").write_bytes(f"{server.operator.secret}\r\n".encode(encoding))
         found = server.serai("acl", "token", "read", "-self", "-token-file", folder / "token", token=Token())
         assert server.operator.accessor in found.stdout

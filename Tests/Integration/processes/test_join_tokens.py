@@ -101,7 +101,7 @@ def test_a_token_is_revoked_by_its_id_or_its_file_and_a_restore_does_not_bring_i
     assert command(cluster, "revoke-token", id, token=cluster.token('operator = "read"'), check=False).returncode == 1
     text = command(cluster, "revoke-token", id[:8]).stdout
     assert member.name in text and "rotate-key" not in text
-    (folder / "saved").write_bytes(unused.read_text().replace("\n", "\r\n").encode("utf-16"))
+    (folder / "saved").write_bytes(unused.read_text().replace("\n", "\r\n").encode("utf-8-sig"))
     command(cluster, "revoke-token", "-file", folder / "saved")
     cluster.agent().serai("snapshot", "restore", folder / "backup")
 

@@ -13,17 +13,17 @@ from harness import SERAI, Cluster, Node, Setting, Token, eventually, run, stays
 # Each request checks the certificate that the node has now.
 Node.keeps_connections = False
 
-FORMS = ["utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"]
+FORMS = ["utf-8", "utf-8-sig"]
 RELOADED, REFUSED = "the configuration was reloaded", "the new configuration has an error"
 
 
 def save(file, text, encoding):
-    """With CRLF, and with no-break spaces as indentation."""
-    file.write_bytes(text.replace("\n  ", "\n\u00a0\u00a0").replace("\n", "\r\n").encode(encoding))
+    """With CRLF."""
+    file.write_bytes(text.replace("\n", "\r\n").encode(encoding))
     return file
 
 
-def certificate(folder, name, encoding="utf-16"):
+def certificate(folder, name, encoding="utf-8-sig"):
     """Signed by itself. Returns it as a client gets it."""
     folder.mkdir(exist_ok=True)
     kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}"]
@@ -57,7 +57,7 @@ def cluster(tmp_path_factory):
     del server["acl"]
     server |= {"acl_datacenter": "dc1", "acl_default_policy": "deny", "acl_master_token": made.operator.secret}
     for file in (made.folder / "keys").glob("*.token"):
-        save(file, file.read_text(), "utf-16")
+        save(file, file.read_text(), "utf-8-sig")
     with made:
         yield made
 
@@ -119,7 +119,8 @@ def test_a_file_that_cant_be_read_is_refused_with_its_cause(cluster, folder):
     assert "not UTF-8 in line 2" in refusal("acl", "policy", "create", "-name", "a", "-rules", f"@{file}")
     save(file, 'key "a" { policy = "read\u00a0" }', "utf-8")
     assert "no-break space" in refusal("acl", "policy", "create", "-name", "a", "-rules", f"@{file}")
-    assert "UTF-32" in refusal("members", "-token-file", save(file, "secret", "utf-32"))
+    for encoding in ("utf-16", "utf-16-le"):
+        assert "UTF-16" in refusal("members", "-token-file", save(file, "secret", encoding))
     assert "saved with CRLF" in refusal("audit", "verify", save(file, "{}\n", "utf-8"))
     file.write_bytes(ssl.PEM_cert_to_DER_cert(cluster.agent().ca_file.read_text()))
     assert "DER" in refusal("members", "-ca-file", file)

@@ -99,10 +99,10 @@ struct AllProblemsTests {
         #expect(found.warnings == ["ports.https can't be served: /nowhere/a: can't be read: No such file or directory"])
     }
 
-    @Test func aNoBreakSpaceIsASpaceOrIsNamed() throws {
+    @Test func aNoBreakSpaceIsNamed() throws {
         let found = try self.examined([
-            "a.hcl": Self.alone + "\u{A0}domain\u{A0}=\u{A0}\"a\"\nacl { tokens { default = \"T\u{A0}\" } }",
-            "b.json": "{\u{A0}\"node_name\": \"a\u{A0}b\"}",
+            "a.hcl": Self.alone + "domain = \"a\"\nacl { tokens { default = \"T\u{A0}\" } }",
+            "b.json": "{ \"node_name\": \"a\u{A0}b\"}",
         ])
         #expect(found.problems.count == 1 && found.problems[0].hasSuffix("not \"a<no-break space>b\""))
         #expect(found.warnings == ["a.hcl:5:26: acl.tokens.default begins or ends with a no-break space"])

@@ -61,13 +61,8 @@ struct ForeignConfigurationTests {
         #expect(made.http.maximumConnectionsPerClient == 0)
     }
 
-    @Test(
-        "Windows' editors write line ends and encodings of their own",
-        arguments: [
-            ("\u{FEFF}", String.Encoding.utf8), ("\u{FEFF}", .utf16LittleEndian), ("\u{FEFF}", .utf16BigEndian),
-            ("", .utf8), ("", .utf16LittleEndian), ("", .utf16BigEndian),
-        ])
-    func windowsFilesAreRead(mark: String, encoding: String.Encoding) throws {
+    @Test("Windows' editors write line ends and byte order marks", arguments: ["\u{FEFF}", ""])
+    func windowsFilesAreRead(mark: String) throws {
         let files = [
             "a.json": #"{"node_meta": {"a": "é𝄞"}}"#, "b.json": "null",
             "c.hcl": "node_meta {\n  b = \"ü\" # x\n  c = <<E\nline\nE\n}\n",
@@ -75,7 +70,7 @@ struct ForeignConfigurationTests {
         let made = try withFiles([:]) { folder in
             for (name, text) in files {
                 let whole = mark + text.replacingOccurrences(of: "\n", with: "\r\n")
-                let bytes = try #require(whole.data(using: encoding))
+                let bytes = Data(whole.utf8)
                 try bytes.write(to: URL(fileURLWithPath: "\(folder)/\(name)"))
             }
             return try load("-server", "-bootstrap", "-data-dir", "/d", "-config-dir", folder)
@@ -83,12 +78,12 @@ struct ForeignConfigurationTests {
         #expect(made.nodeMeta == ["a": "é𝄞", "b": "ü", "c": "line\n"])
     }
 
-    @Test func halfACharacterOfUTF16IsTold() throws {
+    @Test func aFileInUTF16IsTold() throws {
         let said = try withFiles([:]) { folder in
-            try Data([0xFF, 0xFE, 0x7B, 0x00, 0x7D]).write(to: URL(fileURLWithPath: "\(folder)/a.json"))
+            try Data([0xFF, 0xFE, 0x7B, 0x00, 0x7D, 0x00]).write(to: URL(fileURLWithPath: "\(folder)/a.json"))
             return complaint("-config-file", "\(folder)/a.json").replacingOccurrences(of: folder, with: "FOLDER")
         }
         #expect(
-            said == "FOLDER/a.json:1:1: the file begins like UTF-16, but is not, expected text in UTF-8 or UTF-16")
+            said == "FOLDER/a.json:1:1: the file has zero bytes, as UTF-16 and binary files do, expected text in UTF-8")
     }
 }
