@@ -20,7 +20,7 @@ import Units
         #expect(throws: Base64.Invalid.self) { try Base64.decode("Zg===") }
     }
 
-    @Test(arguments: [("Zg", 2), ("Z===", 1), ("Zg==Zg==", 4), ("-_8=", 0)])
+    @Test(arguments: [("Zg", 2), ("Z===", 1), ("Zg==Zg==", 4), ("-_8=", 0), ("Ag=Z", 3), ("====", 0), ("Zg=", 3)])
     func anErrorNamesItsPosition(_ text: String, _ position: Int) {
         let error = #expect(throws: Base64.Invalid.self) { try Base64.decode(text) }
         #expect(error?.position == position)
