@@ -1,3 +1,5 @@
+import Glibc
+
 /// An IP address as bytes. Conversion from and to text uses no resolver.
 public enum IPAddress: Hashable, Sendable {
     case v4([UInt8])
@@ -6,13 +8,12 @@ public enum IPAddress: Hashable, Sendable {
     /// Parses dotted decimal notation or the formats of RFC 4291 §2.2, including `::` and a dotted ending. Zone ids are
     /// not allowed. Nil for any other text, such as host names.
     public init?(_ text: String) {
-        if let bytes = IPAddress.v4Bytes(Array(text.utf8)[...]) {
-            self = .v4(bytes)
-        } else if let bytes = IPAddress.v6Bytes(Array(text.utf8)) {
-            self = .v6(bytes)
-        } else {
-            return nil
-        }
+        // C would end the text at a zero byte.
+        if text.utf8.contains(0) { return nil }
+        let isV6: Bool = text.utf8.contains(UInt8(ascii: ":"))
+        var bytes: [UInt8] = .init(repeating: 0, count: isV6 ? 16 : 4)
+        guard inet_pton(isV6 ? AF_INET6 : AF_INET, text, &bytes) == 1 else { return nil }
+        self = isV6 ? .v6(bytes) : .v4(bytes)
     }
 
     /// Nil unless there are 4 or 16 bytes.
@@ -69,64 +70,5 @@ public enum IPAddress: Hashable, Sendable {
         case UInt8(ascii: "A")...UInt8(ascii: "F"): byte - UInt8(ascii: "A") + 10
         default: nil
         }
-    }
-
-    private static func v4Bytes(_ text: ArraySlice<UInt8>) -> [UInt8]? {
-        let parts = text.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
-        guard parts.count == 4 else { return nil }
-        var bytes: [UInt8] = []
-        for part in parts {
-            // Reject leading zeros: some programs would read an octal number.
-            guard (1...3).contains(part.count), part.count == 1 || part.first != UInt8(ascii: "0") else { return nil }
-            var value = 0
-            for digit in part {
-                guard digit >= UInt8(ascii: "0"), digit <= UInt8(ascii: "9") else { return nil }
-                value = value * 10 + Int(digit - UInt8(ascii: "0"))
-            }
-            guard let byte = UInt8(exactly: value) else { return nil }
-            bytes.append(byte)
-        }
-        return bytes
-    }
-
-    private static func v6Bytes(_ text: [UInt8]) -> [UInt8]? {
-        let colon = UInt8(ascii: ":")
-        guard text.count <= 45, text.contains(colon) else { return nil }
-        var gap: Int?
-        for position in text.indices.dropLast() where text[position] == colon && text[position + 1] == colon {
-            // There is a second gap, or three colons in a row.
-            if gap != nil { return nil }
-            gap = position
-        }
-        guard let gap else {
-            let bytes = IPAddress.groups(text[...])
-            return bytes?.count == 16 ? bytes : nil
-        }
-        guard let head = IPAddress.groups(text[..<gap]), let tail = IPAddress.groups(text[(gap + 2)...]),
-            head.count + tail.count <= 14
-        else { return nil }
-        return head + Array(repeating: 0, count: 16 - head.count - tail.count) + tail
-    }
-
-    /// Parses the groups between colons. The last one may be a dotted IPv4 address.
-    private static func groups(_ text: ArraySlice<UInt8>) -> [UInt8]? {
-        if text.isEmpty { return [] }
-        let parts = text.split(separator: UInt8(ascii: ":"), omittingEmptySubsequences: false)
-        var bytes: [UInt8] = []
-        for (position, part) in parts.enumerated() {
-            if position == parts.count - 1, part.contains(UInt8(ascii: ".")) {
-                guard let dotted = self.v4Bytes(part) else { return nil }
-                bytes += dotted
-                continue
-            }
-            guard (1...4).contains(part.count) else { return nil }
-            var value: UInt16 = 0
-            for byte in part {
-                guard let digit = self.nibble(byte) else { return nil }
-                value = value << 4 | UInt16(digit)
-            }
-            bytes += [UInt8(value >> 8), UInt8(value & 0xFF)]
-        }
-        return bytes
     }
 }

@@ -2,7 +2,6 @@ import APIModel
 import ClusterAPI
 import DNSServer
 import Fairness
-import Glibc
 import HTTPAPI
 import MeshPolicy
 import Raft
@@ -171,11 +170,7 @@ extension AgentConfiguration {
     }
 
     /// True for an IPv4 or IPv6 address in text form.
-    static func isAddress(_ text: String) -> Bool {
-        var four = in_addr()
-        var six = in6_addr()
-        return inet_pton(AF_INET, text, &four) == 1 || inet_pton(AF_INET6, text, &six) == 1
-    }
+    static func isAddress(_ text: String) -> Bool { IPAddress(text) != nil }
 
     /// True for `0.0.0.0` and `::` in any spelling.
     static func isUnspecified(_ text: String) -> Bool { AddressRange.unspecified.contains { $0.contains(text) } }
