@@ -48,6 +48,7 @@ let protobuf = product("SwiftProtobuf", "swift-protobuf")
 let arguments = product("ArgumentParser", "swift-argument-parser")
 let histogram = product("Histogram", "hdrhistogram-swift")
 let swiftSystem = product("SystemPackage", "swift-system")
+let asn1 = product("SwiftASN1", "swift-asn1")
 let deque = product("DequeModule", "swift-collections")
 /// Only other libraries import these. SwiftPM warns about a pinned package that no target names.
 let indirect = [product("Atomics", "swift-atomics"), product("RealModule", "swift-numerics")]
@@ -109,7 +110,7 @@ let modules: [Module] = [
     Module(path: "System/Gzip", imports: ["CZlib"], products: [nioCore, nioPosix], tested: false),
     Module(path: "System/CSQLite", tested: false, kind: .system(package: "libsqlite3-dev")),
     Module(path: "System/COpenSSL", tested: false, kind: .system(package: "libssl-dev")),
-    Module(path: "System/Cryptography", imports: ["COpenSSL", "Units"]),
+    Module(path: "System/Cryptography", imports: ["COpenSSL", "Units"], products: [asn1]),
     Module(
         path: "State/Storage",
         imports: ["CSQLite", "Cryptography", "Units", "JSON", "Protocol", "Raft", "Registry", "Files"],
@@ -677,7 +678,7 @@ if Context.environment["SERAI_FUZZ"] != nil {
         ("HCL", nil, ["JSON"]),
         ("Pattern", nil, []),
         ("Filter", nil, ["Pattern"]),
-        ("Cryptography", nil, ["COpenSSL", "Units"]),
+        ("Cryptography", nil, ["COpenSSL", "Units", asn1]),
         ("TextFiles", nil, []),
         ("MessagePack", nil, []),
         ("ConsulRecords", nil, ["JSON", "MessagePack"]),
@@ -741,6 +742,7 @@ let package = Package(
     name: "serai",
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
+        .package(url: "https://github.com/apple/swift-asn1", exact: "1.7.4"),
         .package(url: "https://github.com/apple/swift-collections", exact: "1.6.0"),
         .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),

@@ -41,7 +41,7 @@ public struct Certificate: Sendable, Equatable {
     /// The field is missing in version 1. The value 2 means version 3.
     private static func readVersion(_ reader: inout DERReader) throws(CryptographyError) {
         guard let field = try reader.readIfPresent(Tag.field(0, holdsElements: true)) else { return }
-        var inner = DERReader(field.content)
+        var inner = DERReader(field)
         let version = try inner.readSmallNumber()
         try inner.finish()
         guard (1...2).contains(version) else { throw .malformed("a certificate's version") }
@@ -49,7 +49,7 @@ public struct Certificate: Sendable, Equatable {
 
     private static func readExtensions(_ reader: inout DERReader) throws(CryptographyError) -> [CertificateExtension] {
         guard let field = try reader.readIfPresent(Tag.field(3, holdsElements: true)) else { return [] }
-        var inner = DERReader(field.content)
+        var inner = DERReader(field)
         let extensions = try CertificateExtension.all(inner.enter())
         try inner.finish()
         return extensions

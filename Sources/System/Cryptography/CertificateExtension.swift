@@ -160,7 +160,7 @@ extension [CertificateExtension] {
 
     public func keyUsage() throws(CryptographyError) -> KeyUsage? {
         guard let value = self.value(.keyUsage) else { return nil }
-        return try KeyUsage(DERReader(value[...]))
+        return try KeyUsage(DERReader(element: value[...]))
     }
 
     private static var usagesMax: Int { 32 }
@@ -187,7 +187,7 @@ extension [CertificateExtension] {
 
     public func subjectKeyIdentifier() throws(CryptographyError) -> [UInt8]? {
         guard let value = self.value(.subjectKeyIdentifier) else { return nil }
-        var reader = DERReader(value[...])
+        var reader = try DERReader(element: value[...])
         let identifier = try reader.read(Tag.octetString).content
         try reader.finish()
         return [UInt8](identifier)

@@ -43,7 +43,7 @@ public struct CertificateRequest: Sendable {
         self.subject = subject
         self.publicKey = key.publicKey
         self.signed = signed
-        self.wishes = extensions.isEmpty ? [] : [DERReader(list[...])]
+        self.wishes = extensions.isEmpty ? [] : [try DERReader(element: list[...])]
     }
 
     /// True when the request is signed with its own key.

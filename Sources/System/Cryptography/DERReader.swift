@@ -1,3 +1,5 @@
+import SwiftASN1
+
 /// The ASN.1 tags in certificates and keys, as DER encodes them.
 enum Tag {
     static let boolean: UInt8 = 0x01
@@ -20,39 +22,46 @@ enum Tag {
 
 /// One DER element.
 struct DERElement {
-    let tag: UInt8
-    let content: ArraySlice<UInt8>
-    /// The element's bytes, including its tag and length.
-    let bytes: ArraySlice<UInt8>
+    fileprivate let node: ASN1Node
 
-    var holdsElements: Bool { self.tag & 0x20 != 0 }
+    /// The first byte of the tag. The tags that this module knows have no second one.
+    var tag: UInt8 { self.bytes.first ?? 0 }
+    /// The element's bytes, including its tag and length.
+    var bytes: ArraySlice<UInt8> { self.node.encodedBytes }
+
+    var content: ArraySlice<UInt8> {
+        switch self.node.content {
+        case .primitive(let bytes): bytes
+        case .constructed(let nodes): self.bytes.suffix(nodes.reduce(0) { $0 + $1.encodedBytes.count })
+        }
+    }
+
+    fileprivate func decoded<Value: DERParseable>(_ name: String) throws(CryptographyError) -> Value {
+        do { return try Value(derEncoded: self.node) } catch { throw .malformed(name) }
+    }
 }
 
 /// Reads elements in order. DER (X.690 §10) has exactly one encoding for each value; any other is rejected.
 struct DERReader {
-    private var rest: ArraySlice<UInt8>
-    private static let depthMax = 50
+    private var rest: ArraySlice<DERElement>
 
-    /// Reads the content of an element, or bytes that have been checked.
-    init(_ content: ArraySlice<UInt8>) { self.rest = content }
-
-    /// Reads a sequence that fills all of the bytes. First checks that every nested element is well-formed, so that no
-    /// part is accepted merely because nobody reads it.
-    init(sequence bytes: ArraySlice<UInt8>) throws(CryptographyError) {
-        var outer = DERReader(bytes)
-        try outer.checkElements(depth: 1)
-        let content = try outer.read(Tag.sequence).content
-        try outer.finish()
-        self.init(content)
+    /// Reads the elements within this one.
+    init(_ element: DERElement) {
+        switch element.node.content {
+        case .primitive: self.rest = []
+        case .constructed(let nodes): self.rest = nodes.map { DERElement(node: $0) }[...]
+        }
     }
 
-    private func checkElements(depth: Int) throws(CryptographyError) {
-        guard depth <= Self.depthMax else { throw .malformed("elements too deep in each other") }
-        var reader = self
-        while !reader.isAtEnd {
-            let element = try reader.next()
-            if element.holdsElements { try DERReader(element.content).checkElements(depth: depth + 1) }
-        }
+    /// Reads one element that fills all of the bytes. Every nested element must be well-formed, even if nobody reads it.
+    init(element bytes: ArraySlice<UInt8>) throws(CryptographyError) {
+        do { self.rest = [DERElement(node: try SwiftASN1.DER.parse(bytes))] } catch { throw .malformed("not DER") }
+    }
+
+    /// Reads the elements of a sequence that fills all of the bytes.
+    init(sequence bytes: ArraySlice<UInt8>) throws(CryptographyError) {
+        var outer: DERReader = try DERReader(element: bytes)
+        self = try outer.enter()
     }
 
     var isAtEnd: Bool { self.rest.isEmpty }
@@ -63,28 +72,8 @@ struct DERReader {
     }
 
     mutating func next() throws(CryptographyError) -> DERElement {
-        let start = self.rest
-        // Nothing that this module reads has tags of more than one byte. Tag 0 exists only in BER.
-        guard let tag = self.rest.popFirst(), tag & 0x1F != 0x1F, tag != 0 else { throw .malformed("not DER: a tag") }
-        let length = try self.readLength()
-        guard length <= self.rest.count else { throw .malformed("not DER: an element is cut off") }
-        let content = self.rest.prefix(length)
-        self.rest = self.rest.dropFirst(length)
-        return DERElement(tag: tag, content: content, bytes: start[..<content.endIndex])
-    }
-
-    private mutating func readLength() throws(CryptographyError) -> Int {
-        guard let first = self.rest.popFirst() else { throw .malformed("not DER: an element is cut off") }
-        if first < 0x80 { return Int(first) }
-        let digits = self.rest.prefix(Int(first & 0x7F))
-        // Four bytes are enough for any length that fits into memory. Zero bytes would be BER's indefinite length.
-        guard digits.count == first & 0x7F, (1...4).contains(digits.count), digits.first != 0 else {
-            throw .malformed("not DER: a length")
-        }
-        self.rest = self.rest.dropFirst(digits.count)
-        let length = digits.reduce(0) { $0 << 8 | Int($1) }
-        guard length >= 0x80 else { throw .malformed("not DER: a length") }
-        return length
+        guard let element = self.rest.popFirst() else { throw .malformed("fewer elements than expected") }
+        return element
     }
 
     // MARK: - Elements of one kind
@@ -96,12 +85,12 @@ struct DERReader {
     }
 
     mutating func readIfPresent(_ tag: UInt8) throws(CryptographyError) -> DERElement? {
-        self.rest.first == tag ? try self.next() : nil
+        self.rest.first?.tag == tag ? try self.next() : nil
     }
 
     /// Enters a sequence, or the element with the given tag.
     mutating func enter(_ tag: UInt8 = Tag.sequence) throws(CryptographyError) -> DERReader {
-        DERReader(try self.read(tag).content)
+        DERReader(try self.read(tag))
     }
 
     /// Enters a set. DER requires its elements to be in the order of their bytes.
@@ -141,11 +130,8 @@ struct DERReader {
 
     /// Reads a bit string. The first bit is the highest one. `unused` is the number of unused bits in the last byte.
     mutating func readBits() throws(CryptographyError) -> (bytes: ArraySlice<UInt8>, unused: UInt8) {
-        let content = try self.read(Tag.bitString).content
-        let bytes = content.dropFirst()
-        guard let unused = content.first, unused < 8, bytes.last.map({ $0 & (1 << unused - 1) == 0 }) ?? (unused == 0)
-        else { throw .malformed("a bit string's unused bits") }
-        return (bytes, unused)
+        let bits: ASN1BitString = try self.read(Tag.bitString).decoded("a bit string's unused bits")
+        return (bits.bytes, UInt8(bits.paddingBits))
     }
 
     /// Reads a bit string that contains whole bytes.
@@ -156,6 +142,7 @@ struct DERReader {
     }
 
     mutating func readIdentifier() throws(CryptographyError) -> ObjectIdentifier {
-        try ObjectIdentifier(content: self.read(Tag.objectIdentifier).content)
+        let element: DERElement = try self.read(Tag.objectIdentifier)
+        return ObjectIdentifier(try element.decoded("an object identifier"))
     }
 }

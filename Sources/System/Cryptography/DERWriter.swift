@@ -1,15 +1,17 @@
+import SwiftASN1
+
 /// Writes DER elements, the innermost first.
 enum DER {
     static func element(_ tag: UInt8, _ content: some Collection<UInt8>) -> [UInt8] {
-        var bytes = [tag]
-        if content.count < 0x80 {
-            bytes.append(UInt8(content.count))
+        let identifier = ASN1Identifier(
+            tagWithNumber: UInt(tag & 0x1F), tagClass: tag & 0x80 == 0 ? .universal : .contextSpecific)
+        var serializer = SwiftASN1.DER.Serializer()
+        if tag & 0x20 == 0 {
+            serializer.appendPrimitiveNode(identifier: identifier) { $0 += content }
         } else {
-            let digits = Self.digits(of: UInt64(content.count))
-            bytes.append(0x80 | UInt8(digits.count))
-            bytes += digits
+            serializer.appendConstructedNode(identifier: identifier) { $0.serializeRawBytes(content) }
         }
-        return bytes + content
+        return serializer.serializedBytes
     }
 
     static func sequence(_ elements: [UInt8]...) -> [UInt8] { Self.element(Tag.sequence, Array(elements.joined())) }
@@ -26,7 +28,9 @@ enum DER {
         return Self.element(Tag.integer, (digits.first ?? 0x80) < 0x80 ? digits : [0] + digits)
     }
 
-    static func integer(_ number: UInt64) -> [UInt8] { Self.integer(Self.digits(of: number)) }
+    static func integer(_ number: UInt64) -> [UInt8] {
+        Self.integer(withUnsafeBytes(of: number.bigEndian) { Array($0) })
+    }
 
     static func bits(_ bytes: some Collection<UInt8>, unused: UInt8 = 0) -> [UInt8] {
         Self.element(Tag.bitString, [unused] + bytes)
@@ -36,9 +40,4 @@ enum DER {
 
     /// DER omits flags that are false.
     static func flag(_ isSet: Bool) -> [UInt8] { isSet ? Self.element(Tag.boolean, [0xFF]) : [] }
-
-    private static func digits(of number: UInt64) -> [UInt8] {
-        let bytes = (0..<8).map { UInt8(truncatingIfNeeded: number >> (56 - 8 * $0)) }
-        return Array(bytes.drop { $0 == 0 })
-    }
 }

@@ -17,7 +17,7 @@ public struct DistinguishedName: Sendable, Equatable {
         public static func organization(_ text: String) -> Attribute { Attribute(.organization, text) }
 
         fileprivate init(_ element: DERElement) throws(CryptographyError) {
-            var reader = DERReader(element.content)
+            var reader = DERReader(element)
             self.kind = try reader.readIdentifier()
             let value = try reader.next()
             try reader.finish()
@@ -54,7 +54,7 @@ public struct DistinguishedName: Sendable, Equatable {
 
     init(_ element: DERElement) throws(CryptographyError) {
         guard element.tag == Tag.sequence else { throw .malformed("a name") }
-        var reader = DERReader(element.content)
+        var reader = DERReader(element)
         var places: [[Attribute]] = []
         while !reader.isAtEnd {
             var place = try reader.enterSet()

@@ -1,50 +1,31 @@
+import SwiftASN1
+import Units
+
 /// The ASN.1 identifier of an algorithm, an extension or a part of a name, such as `2.5.29.17`.
 public struct ObjectIdentifier: Sendable, Hashable, CustomStringConvertible {
-    /// The DER encoding without tag and length.
-    private let content: [UInt8]
+    private let value: ASN1ObjectIdentifier
 
     /// The numbers between the dots; at least two.
-    public init(_ first: UInt64, _ second: UInt64, _ more: UInt64...) {
-        self.content = ([first * 40 + second] + more).flatMap { number in
-            var bytes = [UInt8(number & 0x7F)]
-            var rest = number >> 7
-            while rest > 0 {
-                bytes.insert(UInt8(rest & 0x7F) | 0x80, at: 0)
-                rest >>= 7
-            }
-            return bytes
-        }
+    public init(_ first: UInt, _ second: UInt, _ more: UInt...) {
+        let value: ASN1ObjectIdentifier? = try? ASN1ObjectIdentifier(elements: [first, second] + more)
+        // It fails only for fewer than two numbers.
+        self.value = value!
     }
 
-    init(content: ArraySlice<UInt8>) throws(CryptographyError) {
-        self.content = Array(content)
-        guard !content.isEmpty, Self.numbers(content) != nil else { throw .malformed("an object identifier") }
-    }
+    init(_ value: ASN1ObjectIdentifier) { self.value = value }
 
-    var der: [UInt8] { DER.element(Tag.objectIdentifier, self.content) }
-
-    /// Nil when a number is truncated, has leading zeros, or exceeds 63 bits.
-    private static func numbers(_ content: some Sequence<UInt8>) -> [UInt64]? {
-        var numbers: [UInt64] = []
-        var number: UInt64 = 0
-        var isWithin = false
-        for byte in content {
-            if (!isWithin && byte == 0x80) || number >= 1 << 56 { return nil }
-            number = number << 7 | UInt64(byte & 0x7F)
-            isWithin = byte >= 0x80
-            if !isWithin {
-                numbers.append(number)
-                number = 0
-            }
-        }
-        return isWithin ? nil : numbers
+    var der: [UInt8] {
+        var serializer = SwiftASN1.DER.Serializer()
+        let done: Void? = try? serializer.serialize(self.value)
+        invariant(done != nil, "\(self) can't be written")
+        return serializer.serializedBytes
     }
 
     public var description: String {
-        let numbers = Self.numbers(self.content) ?? []
-        // The first encoded number contains two: 40 times the first (0, 1 or 2), plus the second.
-        let first = min(numbers.first ?? 0, 80) / 40
-        return ([first, (numbers.first ?? 0) - first * 40] + numbers.dropFirst()).map { "\($0)" }.joined(separator: ".")
+        // The first number is at most 2. The library would show 2.999 as 26.39.
+        var numbers: [UInt] = self.value.oidComponents
+        if numbers[0] > 2 { (numbers[0], numbers[1]) = (2, (numbers[0] - 2) * 40 + numbers[1]) }
+        return numbers.map { "\($0)" }.joined(separator: ".")
     }
 }
 

@@ -1,3 +1,4 @@
+import SwiftASN1
 import Units
 
 /// A PEM block (RFC 7468): bytes with a label.
@@ -5,8 +6,6 @@ public struct PEM: Sendable, Equatable {
     /// The label, such as `CERTIFICATE`.
     public var label: String
     public var bytes: [UInt8]
-
-    private static let lineLength = 64
 
     public init(label: String, bytes: [UInt8]) {
         self.label = label
@@ -21,16 +20,11 @@ public struct PEM: Sendable, Equatable {
     }
 
     /// The text has no line break at the end.
-    public var text: String {
-        let encoded = Array(Base64.encode(self.bytes).utf8)
-        let lines = stride(from: 0, to: encoded.count, by: Self.lineLength).map {
-            String(decoding: encoded[$0..<min($0 + Self.lineLength, encoded.count)], as: UTF8.self)
-        }
-        return (["-----BEGIN \(self.label)-----"] + lines + ["-----END \(self.label)-----"]).joined(separator: "\n")
-    }
+    public var text: String { PEMDocument(type: self.label, derBytes: self.bytes).pemString }
 
     /// All blocks in a text, in order. Text between them is ignored. Lines may be indented and have any length, because
-    /// people paste them into configuration files (RFC 7468 §2).
+    /// people paste them into configuration files (RFC 7468 §2), and such texts are stored. `PEMDocument` reads only lines of
+    /// 64 characters: it refuses 4 of the 6 pasted forms in `PEMTests`.
     public static func all(in text: String) throws(CryptographyError) -> [PEM] {
         var blocks: [PEM] = []
         var open: String?

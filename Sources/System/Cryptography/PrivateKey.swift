@@ -125,7 +125,7 @@ public struct PrivateKey: Sendable {
         let number = try reader.read(Tag.octetString).content
         var curve = expected
         if let field = try reader.readIfPresent(Tag.field(0, holdsElements: true)) {
-            var inner = DERReader(field.content)
+            var inner = DERReader(field)
             let identifier = try inner.readIdentifier()
             try inner.finish()
             curve = Curve.allCases.first { $0.identifier == identifier }

@@ -17,7 +17,7 @@ public struct PublicKey: Sendable, Equatable {
 
     /// Accepts a point on the curve, or an RSA key with at least 2048 bits.
     init(_ element: DERElement) throws(CryptographyError) {
-        var reader = DERReader(element.content)
+        var reader = DERReader(element)
         let algorithm = Array(try reader.read(Tag.sequence).bytes)
         self.keyBytes = Array(try reader.readBitBytes())
         try reader.finish()
@@ -26,9 +26,8 @@ public struct PublicKey: Sendable, Equatable {
     }
 
     public init(der: [UInt8]) throws(CryptographyError) {
-        _ = try DERReader(sequence: der[...])
-        var reader = DERReader(der[...])
-        try self.init(reader.next())
+        var reader = try DERReader(element: der[...])
+        try self.init(reader.read(Tag.sequence))
     }
 
     init(_ curve: Curve, point: [UInt8]) throws(CryptographyError) {

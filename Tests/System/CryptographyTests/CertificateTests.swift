@@ -21,6 +21,10 @@ private func certificate(
         .authorityKey([1, 2, 3]),
     ]
 
+    @Test func anIdentifierShowsItsNumbers() {
+        #expect("\(ObjectIdentifier(2, 999, 1)) \(ObjectIdentifier(1, 2, 840))" == "2.999.1 1.2.840")
+    }
+
     @Test(arguments: Curve.allCases) func openSSLReadsWhatIsMade(curve: Curve) throws {
         let names: [AlternativeName] = [
             .uri("spiffe://a/b"), .dns("a.example"), .email("a@b"), .other(kind: 7, [127, 0, 0, 1]),
