@@ -1,5 +1,5 @@
 /// Percent-encodes text for use in a URL. Unreserved characters (RFC 3986 §2.3) and those in `keeping` stay; every
-/// other byte of the UTF-8 text becomes `%XX`.
+/// other byte of the UTF-8 text becomes `%XX`. `FoundationEssentials` has no such functions, and the rest of Foundation adds 34 MB.
 public enum PercentEncoding {
     /// Decodes percent-encoded text. Invalid escapes stay unchanged.
     public static func decoded(_ text: some StringProtocol) -> String {

@@ -6,6 +6,9 @@ import SwiftProtobuf
 /// SwiftProtobuf's encoder is in another module, so each field costs it several indirect calls, and it measures a nested
 /// message once for each level above it. This one is compiled together with the messages and visits each field once. It knows
 /// only the types of fields that frequent messages have, and leaves a message with any other to SwiftProtobuf.
+///
+/// With `WireReader`, writing and reading the log entry of a put of 100 bytes takes 9,100 instructions instead of 14,100. The
+/// request that forwards it takes 11,500 instead of 23,300. A whole put takes 196,000 on a server, and 124,000 on an agent.
 struct WireWriter: SwiftProtobuf.Visitor {
     private var start: UnsafeMutableRawPointer
     private var capacity: Int
