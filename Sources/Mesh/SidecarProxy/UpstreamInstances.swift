@@ -40,7 +40,7 @@ final class UpstreamInstances: Sendable {
     private let state = Mutex(State())
     private let takesOnlyPassing: Bool
     /// The largest number of instances that are tried for one connection.
-    private static let mostAttempts = 3
+    private static let mostAttempts = 20
 
     init(takesOnlyPassing: Bool = false) { self.takesOnlyPassing = takesOnlyPassing }
 

@@ -124,6 +124,8 @@ def test_calls_reach_an_ejected_instance_when_the_other_one_refuses(cluster, mes
         mesh.sidecar(instances[0]).wait()
     else:
         programs[0].start()
+    if stopping == "program":
+        eventually(lambda: not instances[0].envoy.stat("local_app.outlier_detection.ejections_active"))
     stop(1)
     assert set(calls()) == {"api-0"}
 
@@ -144,6 +146,20 @@ def test_rare_connections_go_around_a_program_that_is_down(mesh, distant, is_env
         # The built-in proxy connects only for a caller that it has admitted, and so learns it from the first one.
         assert answers.count(other.id) >= len(answers) - (not is_envoy), answers
         stopped.workload.start()
+        if is_envoy:
+            eventually(lambda one=stopped: not one.envoy.stat("local_app.outlier_detection.ejections_active"))
+
+
+def test_the_built_in_proxy_finds_the_last_of_many_instances(mesh):
+    unchecked = {"SidecarService": {"Checks": [{"Name": "none", "TTL": "1h", "Status": "passing"}]}}
+    mesh.allow("web", "db")
+    for number in range(7):
+        mesh.register("db", id=f"dead-{number}", Check=None, Connect=unchecked)
+    mesh.service("db", envoy=False)
+    mesh.healthy("db", 8)
+    web = mesh.service("web", upstreams=["db"], envoy=False)
+    web.reaches("db")
+    assert {web.call("db").text for _ in range(16)} == {"db"}
 
 
 def test_connections_fail_over_while_all_instances_refuse_them_and_return_soon(mesh):

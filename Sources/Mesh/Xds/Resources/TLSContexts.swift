@@ -105,9 +105,10 @@ extension EnvoyDownstreamTlsContext {
         self.requireClientCertificate = Google_Protobuf_BoolValue(true)
     }
 
-    /// Lets the handshake end only after the sidecar has connected to its TCP service, because a caller tries another instance only if
-    /// the handshake fails. Envoy answers the first message at once, and reads no second one before it has that connection. TLS 1.3
+    /// Lets the handshake end after the sidecar has connected to its TCP service, because a caller tries another instance only if the
+    /// handshake fails. Envoy answers the first message at once, and waits for a second one only when it has that connection. TLS 1.3
     /// needs a second one only if the server asks for another key share. All clients know this group, and send none for it.
+    /// A caller on the same machine may be so quick that Envoy need not wait: `refuseWhileDead` limits that loss.
     mutating func awaitService() { self.commonTlsContext.tlsParams.ecdhCurves = ["P-256"] }
 
     /// Clients from outside need no certificate.

@@ -37,7 +37,7 @@ def distant_services(mesh: Mesh) -> Iterator[Callable[..., Instance]]:
                 answers, sidecar = await asyncio.open_connection(instance.node.host, port)
                 await asyncio.gather(pass_on(reader, sidecar), pass_on(answers, writer))
 
-        listening = asyncio.start_server(relay, instance.node.host, instance.port)
+        listening = asyncio.start_server(relay, instance.node.host, instance.sidecar_port)
         servers.append(asyncio.run_coroutine_threadsafe(listening, loop).result(20))
         return instance
 
