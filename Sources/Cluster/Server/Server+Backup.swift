@@ -101,7 +101,7 @@ extension Server {
                 defer { Self.removeDirectory(directory) }
                 let store = try SnapshotStore(directory: directory)
                 let meta = try store.write(
-                    registry.withoutValuesInResults, index: registry.appliedIndex, term: registry.appliedTerm,
+                    registry.withoutRemains, index: registry.appliedIndex, term: registry.appliedTerm,
                     configuration: configuration,
                     configurationIndex: registry.appliedIndex, chain: [UInt8](repeating: 0, count: 16),
                     made: made)

@@ -30,7 +30,7 @@ struct ErasureHandler: Sendable {
         var query = VersionQuery()
         (query.selectors, query.limit, query.bytesMax) = (selectors, 1000, 4 << 20)
         let before: Registry = try await api.view(.default).registry
-        var isHeld: Bool = before.featureLevel < Registry.erasingLevel && Erasure(selectors).isHeldByResults(of: before)
+        var isHeld: Bool = before.featureLevel < Registry.erasingLevel && Erasure(selectors).hasRemains(in: before)
         var obstacle: String = "the feature level is too low"
         let found: VersionList = try await JournalReading.versions(query, api, request)
         // The log, the snapshots and other servers may have what this journal lacks.
@@ -62,7 +62,7 @@ struct ErasureHandler: Sendable {
             Self.warnings(servers) + self.backups(with: found, areKeys: selectors.contains { $0.kind == .key })
         if isHeld {
             warnings.append(
-                "the result of a transaction still has a value (\(obstacle)): "
+                "the result of a transaction or an unfinished restore may still have a value (\(obstacle)): "
                     + "repeat this command when all servers are up and run this version")
         }
         if found.changes.isEmpty, hasMatched {

@@ -67,9 +67,9 @@ extension Erasure {
         backup.replaceDocuments(of: Self.kind, by: orders)
     }
 
-    /// True while the state keeps an old value of a chosen key, for the repetition of a transaction that has read it.
-    public func isHeldByResults(of state: Registry) -> Bool {
-        state.hasResults(erasedBy: self.document(id: ""))
+    /// True while the state may keep an old value, in the result of a transaction or in an unfinished restore.
+    public func hasRemains(in state: Registry) -> Bool {
+        state.hasRemains(erasedBy: self.document(id: ""))
     }
 
     /// Makes a copy of an earlier state for a backup. Each chosen record gets its present value, or goes if it has none.
@@ -81,7 +81,7 @@ extension Erasure {
 
     /// Like `applied`, but it always returns the copy, which has no results of requests.
     public func cleaned(_ former: Registry, present: Registry) throws -> (state: Registry, isChanged: Bool) {
-        var (clean, isChanged): (Registry, Bool) = (Registry(), self.isHeldByResults(of: former))
+        var (clean, isChanged): (Registry, Bool) = (Registry(), self.hasRemains(in: former))
         var (outdated, replacements): (Registry, [Document]) = (Registry(), [])
         for document in self.documents(in: former) {
             let now: Document? = present.document(document.kind, namedExactly: document.name).value

@@ -23,22 +23,28 @@ public struct ErasedName: Sendable {
 }
 
 extension Registry {
-    /// The feature level from which an erasure drops the kept results that have an old value of its keys.
+    /// The feature level from which an erasure drops the kept results that have an old value of its keys, and an unfinished restore.
     public static let erasingLevel: UInt32 = 8
 
-    /// True if the kept result of a transaction has an old value of a key that this order names.
-    public func hasResults(erasedBy order: Document) -> Bool { !self.results(erasedBy: order).isEmpty }
+    /// True if the kept result of a transaction has an old value of a key that this order names. Also true during an
+    /// unfinished restore, whose pieces may have any value.
+    public func hasRemains(erasedBy order: Document) -> Bool {
+        self.staging != nil || !self.results(erasedBy: order).isEmpty
+    }
 
     /// Call it after a document was written. A repetition of such a transaction is answered "forgotten", and not applied again.
     mutating func obeyErasure(in document: Document) {
         guard document.kind == ErasedName.documentKind, self.featureLevel >= Self.erasingLevel else { return }
         self.forget(self.results(erasedBy: document))
+        self.staging = nil
     }
 
-    /// A copy for a backup. A restore reads no results, and an erasure can't tell which backups have an old value in them.
-    public var withoutValuesInResults: Registry {
+    /// A copy for a backup. A restore reads neither results nor the pieces of another restore, and an erasure can't tell which
+    /// backups have an old value in them.
+    public var withoutRemains: Registry {
         var copy: Registry = self
         copy.forget(self.keptResults { _ in true })
+        copy.staging = nil
         return copy
     }
 

@@ -3,6 +3,7 @@
 # root: it mounts a small disk
 """An erased value is gone from each file of each server."""
 
+import concurrent.futures
 import gzip
 import os
 import pathlib
@@ -190,6 +191,27 @@ def test_a_value_in_the_result_of_a_transaction_is_erased(folder, is_upgraded):
         server.serai("kv", "history", "-erase", "password")
         assert [files_with(one, SECRET) for one in cluster.servers] == [[]] * 3
         assert agent.put("/v1/kv/other", "1")
+
+
+def test_the_pieces_of_an_interrupted_restore_lose_it(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 0)) as cluster:
+        server, dice = cluster.servers[0], random.Random(1)
+        server.put("/v1/kv/a/password", SECRET)
+        for number in range(120):
+            server.put(f"/v1/kv/z/{number}", dice.randbytes(400_000))
+        server.serai("snapshot", "save", folder / "saved.snap")
+        server.delete("/v1/kv/z/?recurse")
+        server.put("/v1/kv/a/password", "new")
+        server.serai("kv", "history", "-erase", "a/password")
+        logs = [server.data / "raft/raft.db", server.data / "raft/raft.db-wal"]
+        with concurrent.futures.ThreadPoolExecutor(1) as threads:
+            threads.submit(server.serai, "snapshot", "restore", folder / "saved.snap", check=False)
+            eventually(lambda: any(SECRET in log.read_bytes() for log in logs), pause=0.005)
+            server.kill()
+        server.start()
+        assert eventually(lambda: server.ask("/v1/kv/a/password?raw"), lambda answer: answer.ok).text == "new"
+        server.serai("kv", "history", "-erase", "a/password")
+        assert files_with(server, SECRET) == []
 
 
 def test_a_value_that_the_journal_has_lost_is_erased(folder):

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Protocol
 import Registry
 import SwiftProtobuf
@@ -28,6 +29,24 @@ struct ErasureTests {
             #expect((again.result.failure.kind == .failureResultForgotten) == erased.contains(key))
         }
         let order = try #require(world.registry.document(ErasedName.documentKind, "order").value)
-        #expect(world.registry.hasResults(erasedBy: order) == erased.isEmpty)
+        #expect(world.registry.hasRemains(erasedBy: order) == erased.isEmpty)
+    }
+
+    @Test(arguments: [Registry.linksLevel, Registry.erasingLevel])
+    func anErasureAndABackupDropAnUnfinishedRestore(level: UInt32) throws {
+        var world = World()
+        try world.run(.setFeatureLevel(.with { $0.level = level }))
+        try world.run(.restoreBegin(.with { ($0.id, $0.totalBytes, $0.sha256) = (1, 100, Data(count: 16)) }))
+        try world.run(.restoreChunk(.with { ($0.id, $0.data) = (1, Data("secret".utf8)) }))
+        func hasPiece(_ registry: Registry) -> Bool {
+            var isFound = false
+            registry.forEachRow { if case .restoreChunk = $0 { isFound = true } }
+            return isFound
+        }
+        #expect(hasPiece(world.registry) && !hasPiece(world.registry.withoutRemains))
+        try world.document(ErasedName.documentKind, "order", body: "role exact Yg==")
+        let order = try #require(world.registry.document(ErasedName.documentKind, "order").value)
+        #expect(hasPiece(world.registry) == (level < Registry.erasingLevel))
+        #expect(world.registry.hasRemains(erasedBy: order) == hasPiece(world.registry))
     }
 }
