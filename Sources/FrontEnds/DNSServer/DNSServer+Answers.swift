@@ -263,14 +263,23 @@ extension DNSServer {
             }
             return answer
         }
-        guard
-            let last = self.lastQueries.answer(
-                to: question, for: job.asker.caller, oldest: job.rules.maximumStaleness, at: asked)
-        else { return try await ask() }
-        // The task outlasts the wait, so that a slow server still renews the last answer.
-        let renewal: Task<[UInt8]?, Never> = Task { try? await ask() }
-        if case let answer?? = await within(LocalQuery.patience, { await renewal.value }) { return answer }
-        return job.responder.repeating(last, to: query, overTCP: job.overTCP)
+        func last(notOlderThan age: Nanoseconds) -> [UInt8]? {
+            self.lastQueries.answer(
+                to: question, for: job.asker.caller, oldest: min(age, job.rules.maximumStaleness), at: SystemClock.now()
+            ).map { job.responder.repeating($0, to: query, overTCP: job.overTCP) }
+        }
+        if let recent = last(notOlderThan: .seconds(60)) {
+            // The task outlasts the wait, so that a slow server still renews the last answer.
+            let renewal: Task<[UInt8]?, Never> = Task { try? await ask() }
+            if case let answer?? = await within(LocalQuery.patience, { await renewal.value }) { return answer }
+            return recent
+        }
+        do throws(ClusterError) {
+            return try await ask()
+        } catch {
+            guard let answer = last(notOlderThan: job.rules.maximumStaleness) else { throw error }
+            return answer
+        }
     }
 
     /// A server executes the query. This agent does if the server is silent. It also does without a leader, because only it then knows
