@@ -56,12 +56,13 @@ extension Route {
     /// Handlers know these names only in lower case.
     private static func isCondition(_ name: String) -> Bool {
         let common: [String] = ["filter", "node-meta", "tag", "separator", "cas", "peer", "passing", "dry-run", "dc"]
-        return (common + ["datacenter"] + Self.selectors).contains(name.asciiLowercased)
+        let rare: [String] = ["datacenter", "seperator", "acquire", "release", "if-index", "dry_run", "dryrun"]
+        return (common + rare + Self.selectors).contains(name.asciiLowercased)
     }
 }
 
 extension HTTPAPI {
-    /// This comes before the plan, because an older server or a Consul behind this node would ignore the parameter, too.
+    /// This comes before the plan, because a server of 0.6.0 or a Consul behind this node would ignore the parameter, too.
     func refuseIgnoredConditions(of request: APIRequest, _ route: Route) throws(APIError) {
         for parameter in request.query.parameters where !route.obeys(parameter, at: self.cluster.identity.datacenter) {
             guard parameter.name == "dc" else {
