@@ -70,13 +70,6 @@ public enum Base64 {
             }
         }
     }
-
-    /// Decodes, and accepts more padding than is needed, as released versions do in PEM files and on the command line.
-    public static func decodeLeniently(_ text: String) throws(Invalid) -> [UInt8] {
-        let bytes: [UInt8] = text.utf8.filter { $0 != 0x0A && $0 != 0x0D }
-        let letters: Int = bytes.lastIndex { $0 != UInt8(ascii: "=") }.map { $0 + 1 } ?? 0
-        return try self.decode(String(decoding: bytes.prefix((letters + 3) / 4 * 4), as: UTF8.self))
-    }
 }
 
 /// Base64 with the URL alphabet and without padding (RFC 4648 §5). It is strict: every byte sequence has exactly one text.

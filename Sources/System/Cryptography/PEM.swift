@@ -66,7 +66,7 @@ public struct PEM: Sendable, Equatable {
 
     private static func decode(_ lines: [Substring.UTF8View]) throws(CryptographyError) -> [UInt8] {
         let text = String(decoding: lines.joined(), as: UTF8.self)
-        guard let bytes = try? Base64.decodeLeniently(text), !bytes.isEmpty else {
+        guard let bytes = try? Base64.decode(text), !bytes.isEmpty else {
             throw .malformed("PEM: not base64")
         }
         return bytes

@@ -13,14 +13,9 @@ import Units
         #expect(Base64URL.decode(url) == bytes)
     }
 
-    @Test func surplusPaddingIsReadOnlyOnRequest() throws {
-        #expect(try Base64.decodeLeniently("Zg===\n") == [0x66])
-        #expect(try Base64.decodeLeniently("Zm9v==") == [0x66, 0x6F, 0x6F])
-        #expect(throws: Base64.Invalid.self) { try Base64.decodeLeniently("Zg=") }
-        #expect(throws: Base64.Invalid.self) { try Base64.decode("Zg===") }
-    }
-
-    @Test(arguments: [("Zg", 2), ("Z===", 1), ("Zg==Zg==", 4), ("-_8=", 0), ("Ag=Z", 3), ("====", 0), ("Zg=", 3)])
+    @Test(arguments: [
+        ("Zg", 2), ("Zg===", 4), ("Z===", 1), ("Zg==Zg==", 4), ("-_8=", 0), ("Ag=Z", 3), ("====", 0), ("Zg=", 3),
+    ])
     func anErrorNamesItsPosition(_ text: String, _ position: Int) {
         let error = #expect(throws: Base64.Invalid.self) { try Base64.decode(text) }
         #expect(error?.position == position)

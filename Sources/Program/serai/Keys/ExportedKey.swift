@@ -53,7 +53,7 @@ struct ExportedKey {
         guard let flags = try? fields.uint64("flags") else {
             throw JSONError("the field \"flags\" of \(key) must be a whole number from 0 on")
         }
-        guard let text = try? fields.string("value"), let value = try? Base64.decodeLeniently(text) else {
+        guard let text = try? fields.string("value"), let value = try? Base64.decode(text) else {
             throw JSONError("Error base 64 decoding value for key \(key): the field \"value\" must be a text in base64")
         }
         (self.key, self.flags, self.value) = (key, flags, value)

@@ -169,7 +169,7 @@ struct KVPut: AsyncParsableCommand {
     private func body() throws -> [UInt8] {
         let data = self.arguments.count == 2 ? try KVPath.data(self.arguments[1], isText: self.base64) : []
         guard self.base64 else { return data }
-        guard let decoded = try? Base64.decodeLeniently(String(decoding: data, as: UTF8.self)) else {
+        guard let decoded = try? Base64.decode(String(decoding: data, as: UTF8.self)) else {
             throw CommandFailure("Error! Cannot base 64 decode data")
         }
         return decoded
