@@ -23,11 +23,16 @@ public struct CallerMarks: Sendable, Equatable, Codable {
     /// - Parameters:
     ///   - named: the callers with rules of their own. `before` had some until now.
     ///   - loses: is also asked about `*`, for all other callers.
-    func revoking(with mark: String, named: Set<String>, before: Set<String>, where loses: (String) -> Bool) -> Self {
+    ///   - hasAccess: false if the caller may do nothing now. Its new mark begins with `!`, which ends its streams sooner.
+    func revoking(
+        with mark: String, named: Set<String>, before: Set<String>, hasAccess: (String) -> Bool,
+        where loses: (String) -> Bool
+    ) -> Self {
         // All unnamed callers then get one mark. That ends streams only if a wildcard or the default policy allows them.
         let isFull: Bool = self.own.keys.count { !named.contains($0) } > Self.maxUnnamed
         func next(_ caller: String) -> String {
-            loses(caller) || isFull && !named.contains(caller) ? mark : self[caller]
+            guard loses(caller) || isFull && !named.contains(caller) else { return self[caller] }
+            return hasAccess(caller) ? mark : "!" + mark
         }
         var marks = CallerMarks(first: self.first)
         (marks.latest, marks.others) = (mark, next(Intention.anyone))

@@ -48,7 +48,9 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
         let steps: String = self.requests.map { "\($0.sorted { $0.key < $1.key })" } ?? ""
         self.mark = digest("\(last?.mark ?? "")\(origin) \(self.allowsOthers) \(self.exceptions.sorted())\(steps)")
         guard let last else { return }
-        self.revoked = last.marks.revoking(with: self.mark, named: self.named, before: last.named) {
+        self.revoked = last.marks.revoking(
+            with: self.mark, named: self.named, before: last.named, hasAccess: self.admits
+        ) {
             !self.keeps($0, from: last)
         }
     }
@@ -58,11 +60,16 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
         self.requests.map { Set($0.keys).subtracting([Intention.anyone]) } ?? self.exceptions
     }
 
+    /// True if the caller may open a connection, or send some requests.
+    private func admits(_ caller: String) -> Bool {
+        guard let requests = self.requests else { return self.allowsOthers != self.exceptions.contains(caller) }
+        return (requests[caller] ?? requests[Intention.anyone] ?? []).contains { $0.hasPrefix("+") }
+    }
+
     /// True if the caller may still do all that it could before. `*` stands for those without rules of their own.
     private func keeps(_ caller: String, from last: ConnectionGate) -> Bool {
         guard let new = self.requests, let old = last.requests else {
-            return self.allowsOthers != self.exceptions.contains(caller)
-                || last.allowsOthers == last.exceptions.contains(caller)
+            return self.admits(caller) || !last.admits(caller)
         }
         let steps: [String] = new[caller] ?? new[Intention.anyone] ?? []
         return steps.admitsAll(of: old[caller] ?? old[Intention.anyone] ?? []) { now, was in

@@ -28,7 +28,7 @@ struct ConnectionGateTests {
                 // A mark of the past must not return either: a stream may still have it.
                 if let earlier = marks[name] {
                     let loses = allowed.contains(name) && !now.contains(name)
-                    #expect(loses ? !earlier.contains(mark) : mark == earlier.last)
+                    #expect(loses ? !earlier.contains(mark) && mark.hasPrefix("!") : mark == earlier.last)
                 }
                 marks[name, default: []].append(mark)
             }

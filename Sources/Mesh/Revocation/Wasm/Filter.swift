@@ -9,13 +9,15 @@
 typealias ContextID = UInt32
 typealias Text = UnsafeBufferPointer<UInt8>
 
-/// Lets a caller who keeps some access finish its short requests. A gateway with 300 services needs 3 s more to load
-/// their filters. In nanoseconds.
+/// Lets a caller who keeps some access finish its short requests. In nanoseconds.
 let grace: UInt64 = 2_000_000_000
+/// For a caller without any access, whose mark begins with `!`. An agent may need 4 s to leave a silent server, and a gateway with
+/// 300 services needs 3 s to load their filters.
+let shortGrace: UInt64 = 250_000_000
 /// Envoy ends the streams of one tick recursively, so their number is bounded. That makes 12,800 a second.
 let (tickMilliseconds, endsPerTick): (UInt32, Int) = (5, 64)
 let markLength: Int = 8
-let newline: UInt8 = 10
+let (newline, exclamationMark): (UInt8, UInt8) = (10, 33)
 
 struct Stream {
     enum State {
@@ -167,8 +169,10 @@ func tick(_ root: ContextID) {
             // A handshake that is under way still follows the old rules.
             let caller: Text = property("connection\0uri_san_peer_certificate", of: stream.id)
             if caller.isEmpty { return }
-            let isSame: Bool = table(of: stream.id).mark(of: caller).elementsEqual(new.mark(of: caller))
-            stream.state = isSame ? .open : .revoked(root, deadline: deadline)
+            let mark: Slice<Text> = new.mark(of: caller)
+            let end: UInt64 = mark.first == exclamationMark ? min(deadline, now + shortGrace) : deadline
+            stream.state =
+                table(of: stream.id).mark(of: caller).elementsEqual(mark) ? .open : .revoked(root, deadline: end)
         case .revoked(root, let deadline):
             hasWork = true
             guard deadline <= now, endsLeft > 0 else { return }
