@@ -21,6 +21,8 @@ public struct ExternalService: Sendable, Equatable {
     public var rewritesHost: Bool
     /// The addresses of the instances that are sent as endpoints, failing ones too. Empty unless TLS has no other name to check.
     var addresses: [String] = []
+    /// The gateway tries all instances itself. So only callers that have another target should try again.
+    var hasFailover: Bool = false
 
     public var identity: ServiceIdentity { self.cluster.identities[0] }
 
@@ -60,6 +62,7 @@ extension ExternalService {
         let identity = facts.identity(service)
         let rules = registry.rules(toward: service, fallback: facts.fallback).value
         let prefersNearby: Bool = registry.prefersNearby(service)
+        let hasFailover: Bool = registry.hasFailover(service)
         func way(_ name: String, _ group: InstanceGroup, _ addresses: [String]?) -> ExternalService {
             var target = MeshCluster.Target(identity, filter: group.filter, takesOnlyPassing: group.takesOnlyPassing)
             (target.isOutside, target.prefersNearby) = (true, prefersNearby)
@@ -72,7 +75,8 @@ extension ExternalService {
             return ExternalService(
                 cluster: cluster, rules: rules, tls: link.tls, requestTimeout: settings.localRequestTimeout,
                 idleTimeout: settings.localIdleTimeout, hosts: written ?? facts.hosts[cluster.name] ?? [],
-                rewritesHost: link.rewritesHost, addresses: written == nil ? facts.addresses[cluster.name] ?? [] : [])
+                rewritesHost: link.rewritesHost, addresses: written == nil ? facts.addresses[cluster.name] ?? [] : [],
+                hasFailover: hasFailover)
         }
         let groups = registry.instanceGroups(of: service).map { group in
             way(MeshName.serverName(identity, subset: group.name), group, settings.destination?.addresses)

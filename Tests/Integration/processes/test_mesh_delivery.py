@@ -178,6 +178,34 @@ def test_connections_fail_over_while_all_instances_refuse_them_and_return_soon(m
     eventually(lambda: web.call("db").text == "db", seconds=8)
 
 
+@pytest.mark.parametrize("protocol", ["http", "tcp"])
+def test_calls_fail_over_when_a_service_behind_a_gateway_refuses_them(cluster, mesh, protocol):
+    for name in ("db", "spare"):
+        mesh.write({"Kind": "service-defaults", "Name": name, "Protocol": protocol})
+        mesh.allow("web", name)
+    program = mesh.workload(lambda _: "db")
+    row = {"Node": "beyond", "Address": "127.0.0.1", "Service": {"Service": "db", "Port": program.port}}
+    cluster.any_server().put("/v1/catalog/register", row)
+    mesh.write(
+        {"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": "db"}]},
+        {"Kind": "service-resolver", "Name": "db", "Failover": {"*": {"Service": "spare"}}},
+    )
+    gateway = mesh.gateway("terminating", "exit", services=["db"])
+    mesh.service("spare").envoy.wait()
+    web = mesh.service("web", upstreams=["db"])
+    eventually(lambda: web.call("db").text == "db" and web.envoy.stat(".consul.membership_total") == 2)
+    program.stop()
+    eventually(lambda: not gateway.stat(".consul.upstream_cx_active"))
+    if protocol == "tcp":
+        # On one machine, a handshake can end before the gateway has tried to connect.
+        eventually(lambda: web.call("db").text == "spare")
+    else:
+        assert {web.call("db", "/", "POST", body="order").text for _ in range(8)} == {"spare"}
+    program.start()
+    eventually(lambda: web.call("db").text == "db")
+    cluster.any_server().put("/v1/catalog/deregister", {"Node": "beyond"})
+
+
 def test_requests_reach_a_running_program_whichever_others_fail(mesh):
     mesh.use_http()
     mesh.allow("web", "api")

@@ -15,6 +15,12 @@ extension Registry {
         let own: String = entries.resolver(of: service)?.localityMode ?? ""
         return (own.isEmpty ? entries.proxyDefaults()?.localityMode : own) == "failover"
     }
+
+    /// True if the service's resolver names other targets.
+    public func hasFailover(_ service: String) -> Bool {
+        var entries = ChainEntries(self)
+        return entries.resolver(of: service)?.failover.isEmpty == false
+    }
 }
 
 /// The chains of many services. Reads each entry once, so this is faster than asking the registry for each chain.

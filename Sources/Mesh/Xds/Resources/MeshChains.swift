@@ -10,11 +10,13 @@ import SwiftProtobuf
 extension ProxySnapshot {
     /// Begins a filter chain for callers with a certificate. That of a TCP service gets its `RevocationFilter` and its gate. Envoy
     /// opens no chain without the gate's resource, and closes new connections if that is removed.
-    /// - Parameter leaf: the name of the secret with the certificate that callers see.
+    /// - Parameters:
+    ///   - leaf: the name of the secret with the certificate that callers see.
+    ///   - asksForRetry: true if callers should try elsewhere when the service can't be reached.
     func meshChain(
         named name: String, to service: String, _ rules: DestinationRules, for export: Export?,
         _ spoken: ServiceProtocol,
-        leaf: String = MeshName.leaf, _ set: inout ResourceSet
+        leaf: String = MeshName.leaf, asksForRetry: Bool = true, _ set: inout ResourceSet
     ) throws -> EnvoyFilterChain {
         let entrance = Entrance(to: service, rules, for: export, readsRequests: spoken.isHTTP)
         let marks: CallerMarks = self.marks(of: entrance)
@@ -23,8 +25,7 @@ extension ProxySnapshot {
         chain.name = name + MeshName.markSeparator + marks.latest
         var tls = EnvoyDownstreamTlsContext(
             fromMesh: self.settings.mesh.incomingTLS, protocol: spoken, leaf: leaf, roots: roots)
-        // A terminating gateway tries the other instances itself.
-        if !spoken.isHTTP, self.registration.kind == .sidecar { tls.awaitService() }
+        if !spoken.isHTTP, asksForRetry { tls.awaitService() }
         chain.transportSocket = try EnvoyTransportSocket(tls)
         if spoken.isHTTP { return chain }
         var revocation = EnvoyFilter()
@@ -92,26 +93,4 @@ extension ConnectionGate {
             self.allowsOthers ? beginnings(ofOthersThan: denied).map { $0 + "[^/]*" } : [alternatives(named)]
         return names.map { .regex(DestinationRules.anyone(trustDomain, names: $0)) }
     }
-}
-
-/// RE2 can't negate. So one of these expressions matches a text up to where it differs from all of these ASCII names. For `ab`, there
-/// is `$|[^a]|a(?:$|[^b]|b.)`. The classes leave out other bytes than ASCII, which would cost much more.
-private func beginnings(ofOthersThan names: [ArraySlice<UInt8>]) -> [String] {
-    // RE2 refuses an expression for 4,400 names of 20 letters, which has about 3 MB.
-    let maxLength: Int = 200_000
-    let rests: [(letter: String, rests: [ArraySlice<UInt8>])] =
-        Dictionary(grouping: names.filter { !$0.isEmpty }) { $0[$0.startIndex] }.sorted { $0.key < $1.key }
-        .map { (#"\x{\#(String($0.key, radix: 16))}"#, $0.value.map { $0.dropFirst() }) }
-    let end: String = names.contains(where: \.isEmpty) ? "" : "$|"
-    var parts: [String] = ["\(end)[^[:^ascii:]/\(rests.map(\.letter).joined())]"]
-    for (letter, rests) in rests {
-        for rest in beginnings(ofOthersThan: rests) {
-            if parts[parts.count - 1].utf8.count + rest.utf8.count > maxLength {
-                parts.append(letter + rest)
-            } else {
-                parts[parts.count - 1] += "|" + letter + rest
-            }
-        }
-    }
-    return parts.map { "(?:\($0))" }
 }

@@ -55,7 +55,7 @@ extension ProxySnapshot {
         let spoken = service.cluster.protocol
         var chain: EnvoyFilterChain = try self.meshChain(
             named: name, to: service.identity.service, rules, for: export, spoken,
-            leaf: MeshName.leaf(of: service.identity.service), &set)
+            leaf: MeshName.leaf(of: service.identity.service), asksForRetry: service.hasFailover, &set)
         chain.filterChainMatch.serverNames = [name]
         chain.transportSocketConnectTimeout = Google_Protobuf_Duration(ProxyDefaults.handshakeTimeout)
         let statistics = MeshName.upstreamStatistics(service.identity)
@@ -71,6 +71,7 @@ extension ProxySnapshot {
             try self.requests(statistics, route: name, filters) { manager in
                 manager.normalize(self.settings.mesh.normalization)
                 manager.limitEdge()
+                if service.hasFailover { manager.localReplyConfig.mappers = RetryHint.mappers }
                 // The caller is a proxy of the mesh, not the client whose address the service wants to know.
                 manager.useRemoteAddress = Google_Protobuf_BoolValue(false)
                 // Services outside of the mesh must not see the callers' certificates.
