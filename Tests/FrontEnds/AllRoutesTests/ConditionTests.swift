@@ -216,7 +216,9 @@ import Testing
         }
         let deletion: String = #"[{"Node":{"Verb":"delete","Node":{\#(node),"Datacenter":"dc2"}}}]"#
         #expect(await fixture.put("/v1/txn", deletion).status == 409)
-        for query in ["dc=&dc=dc2", "dc=dc1&dc=dc2", "DC=dc2", "Filter=Key==a", "dryRun", "Acquire=a", "If-Index=1"] {
+        for query in [
+            "dc=&dc=dc2", "dc=dc1&dc=dc2", "DC=dc2", "Filter=Key==a", "dryRun", "Acquire=a", "If-Index=1", "filter[]=a",
+        ] {
             #expect(await fixture.delete("/v1/kv/a?recurse&\(query)").status == 400, "\(query)")
         }
         #expect(fixture.cluster.proposals.isEmpty)

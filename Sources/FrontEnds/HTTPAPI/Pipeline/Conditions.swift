@@ -49,15 +49,16 @@ extension Route {
             value.isEmpty || self.takes.contains(.anyDatacenter) || equalsIgnoringCase(value.utf8, datacenter().utf8)
         case _ where Self.selectors.contains(name):
             value.isEmpty || self.selects.contains(name) || name == "connect" && goBool(value) == false
-        default: !(name.utf8.contains { $0 >= 65 && $0 <= 90 } && Self.isCondition(name))
+        default:
+            !(name.utf8.contains { (UInt8(ascii: "A")...UInt8(ascii: "[")).contains($0) } && Self.isCondition(name))
         }
     }
 
-    /// Handlers know these names only in lower case.
+    /// Handlers know these names only in lower case, and without the brackets of `filter[]`.
     private static func isCondition(_ name: String) -> Bool {
         let common: [String] = ["filter", "node-meta", "tag", "separator", "cas", "peer", "passing", "dry-run", "dc"]
         let rare: [String] = ["datacenter", "seperator", "acquire", "release", "if-index", "dry_run", "dryrun"]
-        return (common + rare + Self.selectors).contains(name.asciiLowercased)
+        return (common + rare + Self.selectors).contains(String(name.prefix { $0 != "[" }).asciiLowercased)
     }
 }
 
