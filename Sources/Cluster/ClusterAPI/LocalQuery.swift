@@ -22,10 +22,11 @@ public struct LocalQuery: Sendable {
     /// - Parameters:
     ///   - oldest: the greatest age of the views. Nil for any.
     ///   - now: seconds since 1970.
+    ///   - isAway: true if a request to the servers has just failed. The views notice that later.
     ///   - ownRows: lays the node's registrations over the last known rows, while no leader is known.
     public init?(
         named name: String, connect: Bool = false, for asker: Caller, at node: any NodeAPI, oldest: Nanoseconds?,
-        now: UInt64, timeout: Nanoseconds,
+        now: UInt64, timeout: Nanoseconds, isAway: Bool = false,
         ownRows: @Sendable (ViewTopic, Registry?) async -> Registry? = { _, _ in nil }
     ) async {
         // The down policy `deny` must also end what the tokens of queries show.
@@ -50,7 +51,7 @@ public struct LocalQuery: Sendable {
             guard node.offersView(of: topic, to: self.caller) else { return nil }
             let rows: ReadView? = try? await node.view(of: topic, timeout: timeout).view
             let age: Nanoseconds = max(all.lastContact, rows?.lastContact ?? .zero)
-            let knowsLeader: Bool = all.knownLeader && rows?.knownLeader ?? true
+            let knowsLeader: Bool = !isAway && all.knownLeader && rows?.knownLeader ?? true
             let own: Registry? = knowsLeader ? nil : await ownRows(topic, rows?.registry)
             guard let registry = own ?? rows?.registry, age <= oldest ?? age else { return nil }
             self.view = ReadView(registry: registry, lastContact: age, knownLeader: knowsLeader)

@@ -299,17 +299,19 @@ extension DNSServer {
         do throws(ClusterError) {
             return try await self.forward(job, through: forwarder)
         } catch {
-            guard let found = await self.localQuery(name, job), let draft = self.draft(of: found, name, job) else {
+            guard let found = await self.localQuery(name, job, isAway: true),
+                let draft = self.draft(of: found, name, job)
+            else {
                 throw error
             }
             return await self.complete(draft, job)
         }
     }
 
-    private func localQuery(_ name: String, _ job: Job) async -> LocalQuery? {
+    private func localQuery(_ name: String, _ job: Job, isAway: Bool = false) async -> LocalQuery? {
         await LocalQuery(
             named: name, for: job.asker.caller, at: self.cluster, oldest: job.rules.maximumStaleness,
-            now: UInt64(self.wallTime()), timeout: self.listener.viewTimeout, ownRows: self.ownRows)
+            now: UInt64(self.wallTime()), timeout: self.listener.viewTimeout, isAway: isAway, ownRows: self.ownRows)
     }
 
     /// Nil if the rows of another place are missing.

@@ -59,7 +59,9 @@ def test_a_query_outlasts_the_servers_as_its_service_does(cluster):
     own = {"Name": "shop", "Address": "192.0.2.2", "Port": 81, "Check": check}
     owner = cluster.token('service "shop" { policy = "write" }')
     agent.put("/v1/agent/service/register", own, token=owner)
+    agent.put("/v1/agent/service/register", {"Name": "unasked", "Address": "192.0.2.3"})
     queries = {
+        "unasked": {"Service": {"Service": "unasked"}},
         "shop": {},
         "gone": {},
         "old": {"Service": {"Service": "shop", "Tags": ["old"]}},
@@ -104,6 +106,8 @@ def test_a_query_outlasts_the_servers_as_its_service_does(cluster):
     finally:
         server.kill()
     try:
+        # The agent has no view of this service, and its other views have not noticed the outage yet.
+        assert agent.dig("unasked.query.consul") == ["192.0.2.3"]
         expect(both)
         agent.put("/v1/agent/check/fail/up", token=owner)
         expect(["192.0.2.1"])
