@@ -60,8 +60,12 @@ extension SimulatedServer: MemberPorts {
         }
     }
 
+    /// The level stays, so that runs also apply entries as the logs of earlier releases have them.
     func raiseFeatureLevel(to level: UInt32, within time: Nanoseconds) async -> PeerResponse {
-        .failure(.failed, "the simulated operator sets the feature level")
+        guard self.currentView?.registry.hasDocuments == true else {
+            return .failure(.failed, "the simulated operator sets the feature level")
+        }
+        return .with { $0.ack = PeerAck() }
     }
 
     /// Each server has one agent that an older version has admitted.
