@@ -1,4 +1,7 @@
 import APIFixtures
+import AccessPolicy
+import Authentication
+import ClusterAPI
 import HTTPAPI
 import TestSupport
 import Testing
@@ -26,6 +29,9 @@ import Testing
             ids[kind] = await world.access.ask("PUT", "acl/\(kind)", #"{"Name":"more"}"#, as: world.management).text(
                 "ID")
         }
+        let callers = world.access.fixture.ownCallers as? AgentCallers
+        let following = Task { await callers?.follow() }
+        defer { following.cancel() }
         var last: [[String]: Reply] = [:]
         for target in self.targets(world, rows, ids) {
             for token in [world.management, world.token] {
@@ -46,6 +52,7 @@ import Testing
                 changed += await self.compare(&last, world, after: "a write of \(key)")
             }
             _ = await world.access.ask(write.method, write.target, write.body, as: world.management)
+            #expect(await eventually { await self.knowsRights(world) }, "\(write)")
             changed += await self.compare(&last, world, after: "\(write)")
         }
         #expect(changed > 300)
@@ -74,6 +81,14 @@ import Testing
                 #expect(indexes[1] >= least, "\(target) after \(method) \(step)")
             }
         }
+    }
+
+    /// True once the node has heard of the last change of the token.
+    private func knowsRights(_ world: HiddenRowsWorld) async -> Bool {
+        let fixture: APIFixture = world.access.fixture
+        let own: Caller? = try? await fixture.ownCallers.findSoon(world.token)
+        let right: Caller? = try? await fixture.callers.findSoon(world.token)
+        return own?.comparedWire == right?.comparedWire
     }
 
     /// Returns how many responses have changed.
