@@ -2,10 +2,13 @@
 
 import asyncio
 import contextlib
+import pathlib
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from typing import Any
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "cluster/lib"))
 from harness import Mesh, free_port
 from harness.meshes import Instance
 
