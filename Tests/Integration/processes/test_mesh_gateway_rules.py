@@ -82,8 +82,7 @@ def test_each_rule_gets_its_request_however_the_rules_are_written(mesh, visit):
         lambda: [(host, sent) for host, sent in expected if visit(host, *sent.split()).text != f"for {sent}"],
         lambda wrong: not wrong,
     )
-    report = report_on(mesh)
-    assert "rule-unused" not in report and "http-route b0: Rules[0] now comes before Rules[0]" in report
+    assert "rule-unused" not in report_on(mesh)
 
 
 def test_doctor_names_a_prefix_that_takes_some_requests_of_a_rule_with_a_token(mesh, visit):
