@@ -8,6 +8,7 @@ import gzip
 import os
 import pathlib
 import random
+import zlib
 
 import backups
 import pytest
@@ -24,7 +25,8 @@ def files_with(node, text):
             content = file.read_bytes()
         except FileNotFoundError:
             return False
-        return text in (gzip.decompress(content) if content.startswith(b"\x1f\x8b\x08") else content)
+        # A running server may have written only a part of it.
+        return text in (zlib.decompressobj(31).decompress(content) if content.startswith(b"\x1f\x8b\x08") else content)
 
     # `rglob` fails if a running server removes a folder.
     files = [pathlib.Path(place, name) for place, _, names in os.walk(node.data) for name in names]
