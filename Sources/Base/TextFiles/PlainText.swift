@@ -25,7 +25,8 @@ public enum PlainText {
             throw PlainTextError(problem: "the file is binary, such as DER or PKCS #12", expected: "text in PEM format")
         }
         let lines: [String] = self.lines(try self.withPlainLineEnds(file)).map {
-            String(decoding: $0, as: UTF8.self).trimmed
+            // Each file of a joined bundle may bring its own mark.
+            String(decoding: $0.trimmingPrefix(self.mark), as: UTF8.self).trimmed
         }
         return Array(lines.joined(separator: "\n").utf8)
     }

@@ -29,10 +29,9 @@ public struct PEM: Sendable, Equatable {
         var blocks: [PEM] = []
         var open: String?
         var lines: [Substring.UTF8View] = []
-        // Windows Notepad adds a byte order mark at the beginning of a file.
-        let text = text.utf8.starts(with: [0xEF, 0xBB, 0xBF]) ? text.utf8.dropFirst(3) : text.utf8[...]
-        for line in text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false) {
-            let line = Self.trim(line)
+        for line in text.utf8[...].split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false) {
+            // Windows Notepad begins a file with a byte order mark, and a bundle may be joined from such files.
+            let line = Self.trim(line.starts(with: [0xEF, 0xBB, 0xBF]) ? line.dropFirst(3) : line)
             guard let label = open else {
                 open = Self.label(line, "-----BEGIN ")
                 lines = []
@@ -65,7 +64,10 @@ public struct PEM: Sendable, Equatable {
     }
 
     private static func decode(_ lines: [Substring.UTF8View]) throws(CryptographyError) -> [UInt8] {
-        let text = String(decoding: lines.joined(), as: UTF8.self)
+        let written: [UInt8] = Array(lines.joined())
+        // Stored keys and certificates may have more `=` than they need.
+        let letters: Int = written.lastIndex { $0 != UInt8(ascii: "=") }.map { $0 + 1 } ?? 0
+        let text = String(decoding: written.prefix((letters + 3) / 4 * 4), as: UTF8.self)
         guard let bytes = try? Base64.decode(text), !bytes.isEmpty else {
             throw .malformed("PEM: not base64")
         }

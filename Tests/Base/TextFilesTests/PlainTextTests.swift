@@ -31,6 +31,7 @@ import TextFiles
     @Test func pemLosesItsIndentationAndMayHaveAnyTextAround() throws {
         let file = [0xE9, 0x0A] + Array("\u{A0} -----BEGIN X-----\r\n\tYQ== \r\n".utf8)
         #expect(try PlainText.pem(file) == Array("\u{FFFD}\n-----BEGIN X-----\nYQ==\n".utf8))
+        #expect(try PlainText.pem(Array("\u{FEFF}a\r\n\u{FEFF}b\r\n".utf8)) == Array("a\nb\n".utf8))
         let error = #expect(throws: PlainTextError.self) { try PlainText.pem([0x30, 0x82, 0x01, 0x00]) }
         #expect(error?.description == "the file is binary, such as DER or PKCS #12, expected text in PEM format")
     }

@@ -23,8 +23,10 @@ import Testing
         for pasted in [
             text.replacing("\n", with: "\n    "), text.replacing("\n", with: " \t\r\n"), "\u{FEFF}" + text,
             long.replacing("|", with: "\n"), text.replacing("-----\n", with: "-----\n\n"),
+            text.replacing("==", with: "====="),
         ] {
             #expect(try PEM(pasted) == self.block, "\(pasted)")
+            #expect(try PEM.all(in: pasted + "\n" + pasted) == [self.block, self.block], "\(pasted)")
         }
     }
 
@@ -32,8 +34,7 @@ import Testing
         let text = self.block.text
         for bad in [
             text.replacing("END THING", with: "END THINK"), String(text.dropLast(25)), text.replacing("=", with: "*"),
-            text.replacing("AAEC", with: "AAE"), text.replacing("==", with: "====="),
-            "-----BEGIN A-----\n-----END A-----",
+            text.replacing("AAEC", with: "AAE"), "-----BEGIN A-----\n-----END A-----",
             "-----BEGIN A-----\nQQ==\nQQ==\n-----END A-----",
         ] {
             #expect(throws: CryptographyError.self, "\(bad)") { try PEM.all(in: bad) }
