@@ -17,10 +17,12 @@ public struct CivilTime: Sendable, Equatable {
 
     /// - Parameter seconds: within two billion years of 1970. The fields of other times have no meaning.
     public init(secondsSince1970 seconds: Int) {
-        var (time, parts): (time_t, tm) = (seconds, tm())
-        gmtime_r(&time, &parts)
+        let ofDay: Int = (seconds % 86_400 + 86_400) % 86_400
+        // With a zone such as `TZ=right/UTC`, the C library counts leap seconds. They can't move noon to another day.
+        var (noon, parts): (time_t, tm) = (seconds &- ofDay &+ 43_200, tm())
+        gmtime_r(&noon, &parts)
         (self.year, self.month, self.day) = (Int(parts.tm_year) + 1900, Int(parts.tm_mon) + 1, Int(parts.tm_mday))
-        (self.hour, self.minute, self.second) = (Int(parts.tm_hour), Int(parts.tm_min), Int(parts.tm_sec))
+        (self.hour, self.minute, self.second) = (ofDay / 3600, ofDay / 60 % 60, ofDay % 60)
         (self.weekday, self.secondsSince1970) = (Int(parts.tm_wday), seconds)
     }
 
@@ -31,8 +33,9 @@ public struct CivilTime: Sendable, Equatable {
         else { return nil }
         var parts = tm()
         (parts.tm_year, parts.tm_mon, parts.tm_mday) = (Int32(year - 1900), Int32(month - 1), Int32(day))
-        (parts.tm_hour, parts.tm_min, parts.tm_sec) = (Int32(hour), Int32(minute), Int32(second))
-        self.init(secondsSince1970: timegm(&parts))
+        parts.tm_hour = 12
+        let midnight: Int = (timegm(&parts) - 43_200) / 3600 * 3600
+        self.init(secondsSince1970: midnight + hour * 3600 + minute * 60 + second)
         // 30 February has become a day in March.
         if self.day != day { return nil }
     }
