@@ -150,6 +150,18 @@ import Testing
         #expect(reply["X-Consul-Knownleader"] == (isMarked ? "false" : nil))
     }
 
+    @Test func aBlockedKeyIsBlockedUnderEachOfItsPaths() async {
+        var settings = HTTPAPISettings()
+        settings.blockedPaths = ["/v1/kv/secret"]
+        let fixture = APIFixture(settings: settings)
+        for target in ["/v1/kv/secret", "/v1/kv//secret", "/v1/kv//secret/a?recurse", "/v1/kv//%73ecret"] {
+            #expect(await fixture.get(target).status == 403, "\(target)")
+        }
+        for target in ["/v1/kv//other", "/v1/kv//secret?exact", "/v1/nothing", "/nothing"] {
+            #expect(await fixture.get(target).status == 404, "\(target)")
+        }
+    }
+
     @Test func whatIsBlockedIsBlockedWithoutTheLastSlashToo() async {
         var settings = HTTPAPISettings()
         settings.blockedPaths = ["/v1/kv/", "/v1/agent/self"]

@@ -6,9 +6,13 @@ extension HTTPAPI {
     func refuseForbiddenPath(_ request: APIRequest) -> APIResponse? {
         if self.settings.refusesUnprintablePaths, !isPrintable(request.path) { return APIError.unprintable.response }
         if self.settings.blockedPaths.isEmpty || request.isFromAgent { return nil }
-        // Routes also match their paths without the final slash.
-        let path = request.path + [UInt8(ascii: "/")]
-        guard self.settings.blockedPaths.contains(where: { path.starts(with: $0.utf8) }) else { return nil }
+        // Routes also match their paths without the final slash, and a key loses a leading one.
+        let meant: [UInt8] = Array(request.path[..<request.rest.startIndex] + request.keyName)
+        let paths: [[UInt8]] = [request.path, meant].map { $0 + [UInt8(ascii: "/")] }
+        let isBlocked: Bool = self.settings.blockedPaths.contains { blocked in
+            paths.contains { $0.starts(with: blocked.utf8) }
+        }
+        guard isBlocked else { return nil }
         return .text(403, "Endpoint is blocked by agent configuration")
     }
 
