@@ -269,8 +269,14 @@ extension DNSServer {
             ).map { job.responder.repeating($0, to: query, overTCP: job.overTCP) }
         }
         if let recent = last(notOlderThan: .seconds(60)) {
-            // The task outlasts the wait, so that a slow server still renews the last answer.
-            let renewal: Task<[UInt8]?, Never> = Task { try? await ask() }
+            // The task outlasts the wait, so that a slow server still renews the last answer. The link bounds its calls, in
+            // number and in time.
+            let renewal: Task<[UInt8]?, Never> = Task {
+                do throws(ClusterError) { return try await ask() } catch {
+                    self.logger.debug("a DNS query gets its last answer again", metadata: ["error": "\(error)"])
+                    return nil
+                }
+            }
             if case let answer?? = await within(LocalQuery.patience, { await renewal.value }) { return answer }
             return recent
         }
