@@ -5,6 +5,7 @@ import Certificates
 import ClusterAPI
 import Foundation
 import Glibc
+import Leases
 import Logging
 import NIOCore
 import NIOPosix
@@ -99,6 +100,20 @@ private struct OnlyCallers: ServerServices {
             try await Task.sleep(nanoseconds: 50_000_000)
         }
         return nil
+    }
+
+    @Test func theLeaseOfAnOldAgentCountsOnlyAfterItsUpgrade() async throws {
+        try await self.withServer { server in
+            _ = try await self.firstSettings(server)
+            for (version, alive) in [("0.5.0", []), ("0.6.0", ["old"])] {
+                var (command, keep): (LogCommand, PeerLeaseKeep) = (.init(), .init())
+                (command.register.node.name, command.register.node.address, keep.node) = ("old", "10.0.0.1", "old")
+                command.register.node.meta[SeraiVersion.metaKey] = version
+                #expect(try await server.propose(command, identity: "test", timeout: .seconds(20)).ok)
+                #expect(await AgentService(server).answer(keep, from: NodeID(7)).error.isEmpty)
+                #expect(server.withLeases { $0.alive(at: SystemClock.now()) } == alive)
+            }
+        }
     }
 
     @Test func aComparisonConfirmsOnlyViewsThatAreUnchangedAndPermitted() async throws {

@@ -51,7 +51,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
             return .failure(.unavailable, "this server has no leader")
         }
         var response: PeerResponse = .init()
-        let (owner, term): (String, Term) = view.reading { registry in
+        let (owner, term, isTooOld): (String, Term, Bool) = view.reading { registry in
             response.ack.history = registry.history(ofCluster: self.ports.clusterID)?.rawValue ?? 0
             response.ack.applied = registry.appliedIndex.rawValue
             response.ack.spreadMs = UInt32(clamping: registry.spreadTime.rawValue / 1_000_000)
@@ -62,16 +62,18 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
             if !keep.hasCoordinate, let written = registry.coordinate(ofNode: keep.node).value {
                 response.ack.coordinate = written.message
             }
-            return (registry.node(named: keep.node).value?.id ?? "", registry.appliedTerm)
+            let node: Node? = registry.node(named: keep.node).value
+            let version: String = node?.meta[SeraiVersion.metaKey] ?? ""
+            return (node?.id ?? "", registry.appliedTerm, NodeProtocol.isTooOld(agentVersion: version))
         }
         response.ack.lastContactNs = view.lastContact.rawValue
         let isOwner: Bool = owner == agent.uuid
         if !isOwner { response.errorCode = NodeProtocol.unknownNode }
         let leader: NodeID? = self.ports.leader?.member.id
+        // The results of an old agent's checks are refused, so its node must fail. After its upgrade, it registers again.
+        let counts: Bool = (owner.isEmpty || isOwner) && !isTooOld
         let refusal: String? = self.ports.withLeases { leases in
-            leases.note(
-                keep.node, isOwner: owner.isEmpty || isOwner, isFirst: keep.isFirst, Coordinate(keep.coordinate),
-                at: now)
+            leases.note(keep.node, isOwner: counts, isFirst: keep.isFirst, Coordinate(keep.coordinate), at: now)
             if leases.isDismissing { return "this server is stopping" }
             if leases.reports.isCutOff(from: leader, in: term, at: now) { return "this server can't call the leader" }
             if leases.moves.count > 0, !keep.isFirst {
