@@ -21,7 +21,7 @@ public struct ExternalService: Sendable, Equatable {
     public var rewritesHost: Bool
     /// The addresses of the instances that are sent as endpoints, failing ones too. Empty unless TLS has no other name to check.
     var addresses: [String] = []
-    /// The gateway tries all instances itself. So only callers that have another target should try again.
+    /// If true, callers are asked to try again, because they have another target. Otherwise the gateway tries all instances itself.
     var hasFailover: Bool = false
 
     public var identity: ServiceIdentity { self.cluster.identities[0] }

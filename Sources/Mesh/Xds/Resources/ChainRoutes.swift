@@ -29,18 +29,6 @@ extension UpstreamRouting {
     }
 }
 
-extension EnvoyRouteConfiguration {
-    /// Lets the retries of all routes reach other zones.
-    mutating func retryInOtherZones() throws {
-        for host in self.virtualHosts.indices {
-            for route in self.virtualHosts[host].routes.indices
-            where self.virtualHosts[host].routes[route].directResponse.status == 0 {
-                try self.virtualHosts[host].routes[route].route.retryPolicy.leaveTarget()
-            }
-        }
-    }
-}
-
 extension UpstreamRouting.Route {
     /// - Parameter crossing: the clusters with failover targets.
     func messages(_ crossing: Set<String>) throws -> [EnvoyRoute] {

@@ -81,8 +81,11 @@ extension ProxySnapshot {
         var route = try EnvoyRouteConfiguration(
             name, to: cluster, timeout: spoken.requestTimeout(service.requestTimeout), idle: service.idleTimeout)
         try route.admit(self.access(by: rules, export, readsRequests: true))
-        if service.cluster.prefersNearby { try route.retryInOtherZones() }
-        if service.rewritesHost, service.hosts.contains(where: \.hasName) { route.rewriteHosts() }
+        if service.cluster.prefersNearby { try route.changeActions { try $0.retryPolicy.leaveTarget() } }
+        if service.hasFailover { route.changeActions { $0.retryPolicy.numRetries = .init(ProxyDefaults.innerRetries) } }
+        if service.rewritesHost, service.hosts.contains(where: \.hasName) {
+            route.changeActions { $0.autoHostRewrite = Google_Protobuf_BoolValue(true) }
+        }
         set.insert(.route, try EncodedResource(name, route, clusters: [cluster]))
         return chain
     }
@@ -130,11 +133,12 @@ extension EnvoyListenerFilter {
 }
 
 extension EnvoyRouteConfiguration {
-    /// Requests get the host name of the instance that they go to.
-    fileprivate mutating func rewriteHosts() {
+    /// Leaves out the routes that respond themselves.
+    fileprivate mutating func changeActions(_ change: (inout EnvoyRouteAction) throws -> Void) rethrows {
         for host in self.virtualHosts.indices {
-            for route in self.virtualHosts[host].routes.indices {
-                self.virtualHosts[host].routes[route].route.autoHostRewrite = Google_Protobuf_BoolValue(true)
+            for route in self.virtualHosts[host].routes.indices
+            where self.virtualHosts[host].routes[route].directResponse.status == 0 {
+                try change(&self.virtualHosts[host].routes[route].route)
             }
         }
     }
