@@ -4,7 +4,6 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import NIOTLS
-import Synchronization
 import Units
 
 /// Accepts connections from the mesh, identifies the calling service, checks whether it is allowed, and forwards the
@@ -25,26 +24,23 @@ struct InboundListener: Sendable {
                 throw ChannelError.ioOnClosedChannel
             }
             let greeting = ProxyState.greeting(on: channel)
-            let application = NIOLoopBoundBox<ProxyDefinition.Address?>(self.application, eventLoop: channel.eventLoop)
-            greeting.futureResult.whenSuccess {
-                guard let application = application.value else { return channel.close(promise: nil) }
-                self.connect(channel, to: application)
-            }
-            if !self.ports.isEmpty || self.state.refusing.withLock({ !$0.isEmpty }) {
-                let reader = SNIHandler { result in
-                    if !self.ports.isEmpty, case .hostname(let name) = result,
-                        let port = PortName.port(in: name, of: credentials.identity)
-                    {
-                        application.value = self.ports[port]
-                    }
-                    return self.awaitService(at: application.value, for: channel)
+            let reader = SNIHandler { result in
+                var application: ProxyDefinition.Address? = self.application
+                if !self.ports.isEmpty, case .hostname(let name) = result,
+                    let port = PortName.port(in: name, of: credentials.identity)
+                {
+                    application = self.ports[port]
                 }
-                try channel.pipeline.syncOperations.addHandler(ByteToMessageHandler(reader))
+                let ready: EventLoopFuture<Void> = self.connect(channel, to: application, after: greeting.futureResult)
+                ready.whenFailure { _ in channel.close(promise: nil) }
+                return ready
             }
             let tls = NIOSSLServerHandler._makeSSLServerHandler(context: credentials.server) { certificate, channel in
                 self.admit(certificate, channel, in: credentials.identity.trustDomain)
             }
-            try channel.pipeline.syncOperations.addHandlers(tls, RelayEnd(greeting: greeting))
+            // A TLS record has at most 16 KiB.
+            let hello = ByteToMessageHandler(reader, maximumBufferSize: 64 * 1024)
+            try channel.pipeline.syncOperations.addHandlers(hello, tls, RelayEnd(greeting: greeting))
         }
     }
 
@@ -66,37 +62,27 @@ struct InboundListener: Sendable {
         }
     }
 
-    /// A caller tries another instance only if the handshake fails. So none begins while the service refuses connections.
-    private func awaitService(at address: ProxyDefinition.Address?, for channel: any Channel) -> EventLoopFuture<Void> {
-        guard let address, self.state.refusing.withLock({ $0.contains(address) }) else {
-            return channel.eventLoop.makeSucceededVoidFuture()
-        }
-        return self.dial(address, for: channel).map { $0.close(promise: nil) }
-    }
-
-    private func connect(_ channel: any Channel, to address: ProxyDefinition.Address) {
-        self.dial(address, for: channel).whenSuccess { ProxyState.join(channel, $0) }
-    }
-
-    /// Closes the caller's channel if it fails.
-    private func dial(_ address: ProxyDefinition.Address, for channel: any Channel) -> EventLoopFuture<any Channel> {
-        ClientBootstrap.relaying(on: channel.eventLoop).channelInitializer { application in
+    /// A caller tries another instance only if the handshake fails. So that begins when the service has accepted a connection.
+    /// No byte passes in either direction before the caller is admitted.
+    /// - Parameter address: nil for a port that the service does not have.
+    private func connect(
+        _ channel: any Channel, to address: ProxyDefinition.Address?, after greeting: EventLoopFuture<Void>
+    ) -> EventLoopFuture<Void> {
+        guard let address else { return channel.eventLoop.makeFailedFuture(ChannelError.eof) }
+        return ClientBootstrap.relaying(on: channel.eventLoop).channelInitializer { application in
             application.eventLoop.makeCompletedFuture {
                 try application.pipeline.syncOperations.addHandler(RelayEnd())
             }
-        }.connect(to: address).flatMapThrowing { (application: any Channel) -> any Channel in
-            if application.localAddress != application.remoteAddress { return application }
+        }.connect(to: address).flatMapThrowing { (application: any Channel) in
+            greeting.whenFailure { _ in application.close(promise: nil) }
             // Nothing listens there, and Linux has connected the socket to itself.
-            application.close(promise: nil)
-            throw ChannelError.eof
-        }.always { result in
-            guard case .failure(let error) = result else {
-                return self.state.refusing.withLock { _ = $0.remove(address) }
-            }
-            self.state.refusing.withLock { _ = $0.insert(address) }
+            if application.localAddress == application.remoteAddress { throw ChannelError.eof }
+            guard channel.isActive else { throw ChannelError.ioOnClosedChannel }
+            greeting.whenSuccess { ProxyState.join(channel, application) }
+        }.flatMapErrorThrowing { error in
             self.state.logger.debug(
                 "could not connect to the service", metadata: ["address": "\(address)", "reason": "\(error)"])
-            channel.close(promise: nil)
+            throw error
         }
     }
 }

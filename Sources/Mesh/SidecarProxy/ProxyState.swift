@@ -14,8 +14,6 @@ final class ProxyState: Sendable {
     let listener = Mutex<(any Channel)?>(nil)
     /// True while only Envoy could admit callers. The listener is then closed, so that the check of its port fails.
     let needsEnvoy: Mutex<Bool> = Mutex(false)
-    /// The addresses of the service that have refused the last connection.
-    let refusing: Mutex<Set<ProxyDefinition.Address>> = Mutex([])
     private let held = Mutex<ProxyCredentials?>(nil)
 
     /// The time limit for the TLS handshake.

@@ -143,8 +143,7 @@ def test_rare_connections_go_around_a_program_that_is_down(mesh, distant, is_env
         for _ in range(10):
             answers.append(web.call("db").text)
             time.sleep(0.3)
-        # The built-in proxy connects only for a caller that it has admitted, and so learns it from the first one.
-        assert answers.count(other.id) >= len(answers) - (not is_envoy), answers
+        assert set(answers) == {other.id}, answers
         stopped.workload.start()
         if is_envoy:
             eventually(lambda one=stopped: not one.envoy.stat("local_app.outlier_detection.ejections_active"))
@@ -191,7 +190,8 @@ def test_calls_fail_over_when_a_service_behind_a_gateway_refuses_them(cluster, m
         {"Kind": "service-resolver", "Name": "db", "Failover": {"*": {"Service": "spare"}}},
     )
     gateway = mesh.gateway("terminating", "exit", services=["db"])
-    mesh.service("spare").envoy.wait()
+    spare = mesh.service("spare")
+    spare.envoy.wait()
     web = mesh.service("web", upstreams=["db"])
     eventually(lambda: web.call("db").text == "db" and web.envoy.stat(".consul.membership_total") == 2)
     program.stop()
@@ -201,6 +201,12 @@ def test_calls_fail_over_when_a_service_behind_a_gateway_refuses_them(cluster, m
         eventually(lambda: web.call("db").text == "spare")
     else:
         assert {web.call("db", "/", "POST", body="order").text for _ in range(8)} == {"spare"}
+        # With nowhere to go, the attempts of the caller and of the gateway multiply.
+        spare.node.put("/v1/agent/service/deregister/spare")
+        eventually(lambda: web.envoy.stat(".consul.membership_total") == 1)
+        before = gateway.stat(".consul.upstream_cx_connect_fail")
+        assert web.call("db").status == 503
+        assert gateway.stat(".consul.upstream_cx_connect_fail") - before <= 21 * 3
     program.start()
     eventually(lambda: web.call("db").text == "db")
     cluster.any_server().put("/v1/catalog/deregister", {"Node": "beyond"})
