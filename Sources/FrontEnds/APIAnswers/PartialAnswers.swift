@@ -175,15 +175,6 @@ public struct AgentSelf: Decodable, Sendable {
         public var Revision: String?
     }
 
-    public struct XDS: Decodable, Sendable {
-        public struct Ports: Decodable, Sendable {
-            public var Plaintext: Int?
-            public var TLS: Int?
-        }
-        public var Ports: Ports?
-    }
-
     public var Config: Settings
     public var Stats: [String: [String: String]]?
-    public var xDS: XDS?
 }

@@ -7,22 +7,15 @@ public struct ProxyStatus: Codable, Sendable {
     public struct Problem: Codable, Sendable {
         public var Service: String
         public var Text: String
-        /// A `ProxyStream.Problem.Code`. Nil from older agents.
-        public var Code: String?
+        /// A `ProxyStream.Problem.Code`.
+        public var Code: String
         /// Both are nil unless the service is in another cluster.
         public var Datacenter: String?
         public var Peer: String?
 
-        public var isIgnoredSetting: Bool { self.has(.ignoredSetting, releasedText: "a proxy can't obey a setting") }
+        public var isIgnoredSetting: Bool { self.Code == ProxyStream.Problem.Code.ignoredSetting.rawValue }
         public var isOfCutGateways: Bool { self.Code == ProxyStream.Problem.Code.cutGateways.rawValue }
-        public var isUnresolvedHost: Bool {
-            self.has(.unresolvedHost, releasedText: "a terminating gateway can't resolve")
-        }
-
-        /// - Parameter releasedText: how the text begins in the versions that send no code.
-        private func has(_ code: ProxyStream.Problem.Code, releasedText: String) -> Bool {
-            self.Code.map { $0 == code.rawValue } ?? self.Text.hasPrefix(releasedText)
-        }
+        public var isUnresolvedHost: Bool { self.Code == ProxyStream.Problem.Code.unresolvedHost.rawValue }
     }
 
     public struct Refusal: Codable, Sendable {
@@ -45,9 +38,8 @@ public struct ProxyStatus: Codable, Sendable {
     public var Since: String
     public var LastAnswer: String
     public var Unreachable: [String]
-    /// Both are nil from older agents.
-    public var Connected: Bool?
-    public var Problems: [Problem]?
+    public var Connected: Bool
+    public var Problems: [Problem]
     public var Resources: [ResourceType]
     /// True if the built-in proxy runs in place of an Envoy. Nil otherwise.
     public var BuiltIn: Bool?
@@ -55,7 +47,7 @@ public struct ProxyStatus: Codable, Sendable {
     public var DrainsAtDeny: Bool?
 
     /// True if the proxy is registered, and no Envoy asks for its configuration.
-    public var isAbsent: Bool { self.Connected == false && self.Since.isEmpty }
+    public var isAbsent: Bool { !self.Connected && self.Since.isEmpty }
 }
 
 extension ProxyStatus {

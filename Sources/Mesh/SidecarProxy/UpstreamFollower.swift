@@ -116,8 +116,6 @@ actor UpstreamFollower {
 
     private func chainFailed(_ error: any Error, _ count: Int) {
         let refusal = (error as? APIClientError)?.refusal
-        // Older agents have no chains.
-        if refusal?.status == 404 || refusal?.status == 405 { return self.followServiceAlone() }
         self.logger.complain(that: "chain of \(self.upstream.service)", failed: error, count)
         // The config entries may contradict each other. Without an earlier chain, the service itself is the best guess.
         if let refusal, !refusal.isTemporary, count >= 3, self.wanted.isEmpty { self.followServiceAlone() }

@@ -78,7 +78,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
         var settings = try self.settingsOfFlags(about, agent)
         let proxy =
             self.gateway.register
-            ? try await self.register(addresses, about, agent) : try await self.proxy(kind, agent)
+            ? try await self.register(addresses, agent) : try await self.proxy(kind, agent)
         self.step("the proxy is \(proxy.id), for the service \(proxy.source)")
         (settings.proxyID, settings.service) = (proxy.id, proxy.source)
         let shared = self.isLocalOnly ? nil : try await agent.sharedSettings()
@@ -169,11 +169,8 @@ struct ConnectEnvoy: AsyncParsableCommand {
         ProcessInfo.processInfo.environment[name].flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    private func register(
-        _ addresses: GatewayAddresses, _ about: EnvoyAgent.About, _ agent: EnvoyAgent
-    ) async throws -> AgentService {
-        var registration = try self.gateway.registration(id: self.givenID, addresses)
-        registration.agentReportsConnections = about.reportsConnections
+    private func register(_ addresses: GatewayAddresses, _ agent: EnvoyAgent) async throws -> AgentService {
+        let registration: GatewayRegistration = try self.gateway.registration(id: self.givenID, addresses)
         var local: Set<String> = []
         for host in [addresses.lan?.host, addresses.wan?.host].compactMap({ $0 }) {
             if await EnvoyBootstrap.Address.freePort(at: host) != nil { local.insert(host) }

@@ -317,7 +317,7 @@ struct ExplainingAgent {
             let id = gateway.Service.id
             // Gateways on other nodes may have the same id.
             guard self.remote == nil, all.filter({ $0.Service.id == id }).count == 1 else { return nil }
-            return proxies.first { $0.ProxyID == id && $0.Connected != false }
+            return proxies.first { $0.ProxyID == id && $0.Connected }
         }
     }
 

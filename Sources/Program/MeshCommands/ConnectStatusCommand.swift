@@ -29,7 +29,7 @@ struct ConnectStatus: AsyncParsableCommand {
             ["Proxy", "Envoy", "Since", "Last response"] + types.map { $0.prefix(1).uppercased() + $0.dropFirst() }
         ]
         for proxy in proxies {
-            let answer = proxy.Connected == false ? "refused" : proxy.LastAnswer
+            let answer = proxy.Connected ? proxy.LastAnswer : "refused"
             let other: [String] = proxy.BuiltIn == true ? ["built-in", "-", "connected"] : ["-", "-", "not connected"]
             let stream: [String] = proxy.isAbsent ? other : [proxy.Envoy, proxy.Since, answer]
             let start: [String] = [proxy.ProxyID] + stream
@@ -42,7 +42,7 @@ struct ConnectStatus: AsyncParsableCommand {
         }
         Output.line(Output.table(rows))
         for proxy in proxies {
-            for problem in proxy.Problems ?? [] {
+            for problem in proxy.Problems {
                 Output.line("\(proxy.ProxyID.isEmpty ? "A proxy without an id" : proxy.ProxyID): \(problem.Text)")
             }
             if EnvoyVersion.joinsHeaders(proxy.Envoy) {

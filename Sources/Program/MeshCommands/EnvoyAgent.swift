@@ -28,10 +28,8 @@ struct EnvoyAgent: Sendable {
         var datacenter: String
         /// Nil if the token may not read the agent's node.
         var node: String?
-        /// Where the agent serves xDS. Nil if it does not tell.
-        var addresses: [XdsAddress]?
-        /// False for an older agent, which has no `ConnectionChecks`.
-        var reportsConnections = false
+        /// Where the agent serves xDS.
+        var addresses: [XdsAddress]
     }
 
     func service(_ id: String) async throws -> AgentService {
@@ -98,28 +96,10 @@ struct EnvoyAgent: Sendable {
 
     func about() async throws -> About {
         let found = try await self.client.send(.GET, "/v1/agent/connect/xds")
-        if found.status == 404 { return try await self.aboutOlderAgent() }
         let answer: XdsListeners = try Self.read(found, "the agent")
         return About(
             datacenter: answer.Datacenter, node: answer.Node,
-            addresses: try answer.Listeners.map { try XdsAddress($0.Address, usesTLS: $0.TLS) },
-            reportsConnections: true)
-    }
-
-    /// During an upgrade, the agent may be older than this program.
-    private func aboutOlderAgent() async throws -> About {
-        let found = try await self.client.send(.GET, "/v1/agent/self")
-        if found.status == 403 {
-            // The token of a service may not read the agent's settings.
-            let datacenters: [String] = try Self.read(
-                try await self.client.send(.GET, "/v1/catalog/datacenters"), "the datacenter")
-            return About(datacenter: datacenters.first ?? "")
-        }
-        let answer: AgentSelf = try Self.read(found, "the agent")
-        let ports = [(answer.xDS?.Ports?.Plaintext ?? 0, false), (answer.xDS?.Ports?.TLS ?? 0, true)]
-        return About(
-            datacenter: answer.Config.Datacenter, node: answer.Config.NodeName,
-            addresses: try ports.filter { $0.0 > 0 }.map { try XdsAddress("127.0.0.1:\($0.0)", usesTLS: $0.1) })
+            addresses: try answer.Listeners.map { try XdsAddress($0.Address, usesTLS: $0.TLS) })
     }
 
     /// The `Config` of `proxy-defaults`. It is empty when there are no proxy-defaults, and also when the agent can't get

@@ -149,7 +149,7 @@ extension ExplainingAgent {
             let proxies = try? await self.client.send(.GET, "/v1/agent/connect/proxies").decoded([ProxyStatus].self)
         else { return false }
         let datacenter: String? = target.Peer == nil ? target.Datacenter.asciiLowercased : nil
-        return proxies.flatMap { $0.Problems ?? [] }.contains {
+        return proxies.flatMap(\.Problems).contains {
             $0.isOfCutGateways && $0.Peer == target.Peer && $0.Datacenter == datacenter
                 && $0.Service.asciiLowercased == target.Service.asciiLowercased
         }

@@ -167,8 +167,6 @@ public struct GatewayRegistration {
     var addresses: GatewayAddresses
     /// "" for never.
     var criticalTime: String
-    /// False for an older agent. Nobody would report for a TTL check there.
-    public var agentReportsConnections = true
 
     private typealias Fields = [String: Any]
 
@@ -209,17 +207,15 @@ public struct GatewayRegistration {
     }
 
     /// A mesh or terminating gateway always listens, so the agent connects to it. The others open their ports only when their entries
-    /// say so, and often in a network namespace that the agent can't reach. An older agent connects to their `/ready`.
+    /// say so, and often in a network namespace that the agent can't reach.
     private var check: Fields {
         var check: Fields = self.criticalTime.isEmpty ? [:] : ["DeregisterCriticalServiceAfter": self.criticalTime]
-        if self.kind.acceptsExternalClients, self.agentReportsConnections {
+        if self.kind.acceptsExternalClients {
             check["Name"] = ConnectionChecks.name
             check["TTL"] = GoDuration.format(ConnectionChecks.lifetime)
         } else {
             check["Name"] = "\(self.kind.rawValue) listening"
-            var place = self.addresses.firstBound ?? self.lan
-            if self.kind.acceptsExternalClients { place.port = self.lan.port }
-            check["TCP"] = place.reachable.text
+            check["TCP"] = (self.addresses.firstBound ?? self.lan).reachable.text
             check["Interval"] = "10s"
         }
         return check

@@ -27,27 +27,26 @@ public struct XdsOptions: ParsableArguments {
     public init() {}
 
     /// Chooses the agent's address, and whether Envoy speaks TLS there.
-    /// - Parameter offered: where the agent listens. Nil if that is not known.
+    /// - Parameter offered: where the agent listens.
     public func connection(
-        _ offered: [XdsAddress]?, _ environment: CommandEnvironment
+        _ offered: [XdsAddress], _ environment: CommandEnvironment
     ) throws -> (agent: EnvoyBootstrap.Agent, usesTLS: Bool) {
         let hasCA = self.ownAuthority(environment) != nil
         guard let text = environment.value(self.address, or: "GRPC_ADDR") else {
-            let all = try offered ?? [XdsAddress("127.0.0.1:8502")]
-            guard let chosen = all.first(where: { ($0.scheme == .https) == hasCA }) ?? all.first else {
+            guard let chosen = offered.first(where: { ($0.scheme == .https) == hasCA }) ?? offered.first else {
                 throw CommandFailure(
                     "Error! The agent does not serve xDS: set ports.grpc or ports.grpc_tls in its configuration")
             }
-            return (chosen.agent, offered == nil ? hasCA : chosen.scheme == .https)
+            return (chosen.agent, chosen.scheme == .https)
         }
         let given = try XdsAddress(text)
         if given.scheme == .https { return (given.agent, true) }
         // Nomad names neither a scheme nor the agent's own socket. The agent's ports then tell what it speaks.
-        if let port = given.port, let same = offered?.first(where: { $0.port == port }) {
+        if let port = given.port, let same = offered.first(where: { $0.port == port }) {
             return (given.agent, same.scheme == .https)
         }
         if given.scheme == .http { return (given.agent, false) }
-        let offersOnlyTLS = offered.map { !$0.isEmpty && $0.allSatisfy { $0.scheme == .https } } ?? false
+        let offersOnlyTLS: Bool = !offered.isEmpty && offered.allSatisfy { $0.scheme == .https }
         return (given.agent, hasCA || offersOnlyTLS)
     }
 

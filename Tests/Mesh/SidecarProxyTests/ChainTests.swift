@@ -98,7 +98,7 @@ private struct Notes: LogHandler {
 }
 
 /// The answer of `/v1/discovery-chain/api` with one resolver. The service `far` is in another datacenter.
-private func chain(
+func chain(
     _ targets: [(service: String, filter: String)], timeout: String = "5s", onlyPassing: Bool = false
 ) -> String {
     let places = targets.enumerated().map { place, target in

@@ -117,7 +117,6 @@ final class FakeMesh: AgentAPI {
         filter.isEmpty ? path : "\(path)?filter=\(filter)"
     }
 
-    /// Until this is called, the agent has no such route, as before there were chains.
     /// - Parameter connections: the answer for connections, if requests have another chain.
     func tellChain(_ service: String, _ chain: String, connections: String? = nil) {
         if let connections { self.tell("POST /v1/discovery-chain/\(service)", connections) }

@@ -27,6 +27,7 @@ private struct Neighbourhood {
         self.batchPort = try await freePort()
         for service in ["api", "web", "batch"] { try self.mesh.tellLeaf(service) }
         try self.mesh.tellRules("api", rules)
+        self.mesh.tellChain("api", chain([("api", "")]))
         self.mesh.tellInstances("api", [self.apiPort])
         self.api = Self.proxy(self.mesh)
         self.web = Self.proxy(self.mesh)

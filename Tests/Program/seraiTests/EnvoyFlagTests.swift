@@ -103,14 +103,6 @@ struct EnvoyFlagTests {
             json.contains(#"{"DeregisterCriticalServiceAfter":"30m","Name":"Envoy is connected to its agent","TTL":"#))
     }
 
-    @Test func anOlderAgentChecksThePortOfReady() throws {
-        let options = try GatewayOptions.parse(["--gateway=api"])
-        var registration = try options.registration(id: nil, try options.addresses())
-        registration.agentReportsConnections = false
-        let json = String(decoding: try registration.json { _ in true }, as: UTF8.self)
-        #expect(json.contains(#""TCP":"127.0.0.1:8443""#) && !json.contains("TTL"))
-    }
-
     // MARK: - The way to the agent
 
     /// The agent has 8502 without TLS and 8503 with it, or only one of them.
