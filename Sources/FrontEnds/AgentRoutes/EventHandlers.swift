@@ -101,7 +101,6 @@ struct EventHandlers {
     ) async throws(APIError) -> (events: [UserEvent], index: UInt64) {
         var parameters = consistency == .stale ? ["stale"] : []
         if index > 0 { parameters += ["index=\(index)", "wait=\(time.rawValue / 1_000_000 + 1)ms"] }
-        // Older servers ignore the name.
         if !request.query["name"].isEmpty { parameters.append("name=\(PercentEncoding.of(request.query["name"]))") }
         let query = parameters.joined(separator: "&")
         // The path does not come from a client, so the setting for blocked paths does not apply.

@@ -16,8 +16,6 @@ public final class HeldAnswers: Sendable {
         var stream: BodyStream?
         /// The body's memory is freed as a whole.
         var reservation: Quota.Reservation?
-        /// How long the agent may be silent.
-        let timeLimit: Duration
         var expiry: ContinuousClock.Instant = .now + HeldAnswers.lease
     }
 
@@ -30,8 +28,6 @@ public final class HeldAnswers: Sendable {
 
     public static let partSize: Int = 1 << 20
     static let lease: Duration = .seconds(12)
-    /// An agent of an older version renews no lease, and gives its client a minute to read a part.
-    private static let timeWithoutLease: Duration = .seconds(80)
 
     private let held: Mutex<[String: Held]> = Mutex([:])
 
@@ -57,9 +53,7 @@ public final class HeldAnswers: Sendable {
         _ body: ByteBuffer, then stream: BodyStream?, _ reservation: Quota.Reservation?, as id: String,
         for agent: ForwardingAgent
     ) {
-        let answer = Held(
-            agent: agent.node ?? "", body: body, stream: stream, reservation: reservation,
-            timeLimit: agent.takesParts ? Self.lease : Self.timeWithoutLease)
+        let answer = Held(agent: agent.node ?? "", body: body, stream: stream, reservation: reservation)
         self.held.withLock { $0[id] = answer }
         Task { await self.expire(id) }
     }
@@ -72,9 +66,7 @@ public final class HeldAnswers: Sendable {
     }
 
     private func keep(_ id: String, for agent: String) {
-        self.held.withLock { held in
-            if let answer = held[id], answer.agent == agent { held[id]?.expiry = .now + answer.timeLimit }
-        }
+        self.held.withLock { if $0[id]?.agent == agent { $0[id]?.expiry = .now + Self.lease } }
     }
 
     private func drop(_ id: String, for agent: String) {
@@ -86,7 +78,7 @@ public final class HeldAnswers: Sendable {
         let found: (part: ByteBuffer, stream: BodyStream?)? = self.held.withLock { held in
             guard var answer = held[id], answer.agent == agent else { return nil }
             let part: ByteBuffer? = answer.body.readSlice(length: min(answer.body.readableBytes, Self.partSize))
-            answer.expiry = .now + answer.timeLimit
+            answer.expiry = .now + Self.lease
             held[id] = answer
             return (part ?? ByteBuffer(), answer.stream)
         }

@@ -47,7 +47,6 @@ struct ServersHandlers {
     private func figures(
         _ server: any ServerAPI, _ address: String, _ question: PeerHTTPRequest
     ) async -> JSONValue {
-        // Servers of older versions don't know the path.
         guard let answer = await server.ask(question, ofServerAt: address, timeout: .seconds(2)), answer.status == 200
         else { return .null }
         return (try? JSONValue.parse(Array(answer.body))) ?? .null

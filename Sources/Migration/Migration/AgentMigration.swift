@@ -65,8 +65,6 @@ public struct MigrationNews: Sendable {
     public init(from forwarder: any RequestForwarder, asksOthers: Bool = false) async throws {
         let answer: PeerHTTPResponse = try await forwarder.forward(
             MigrationPath.request("GET", MigrationPath.phase, asksOthers ? "?others" : ""), timeout: .seconds(10))
-        // Servers of older versions don't know the path.
-        if answer.status == 404 { return }
         guard answer.status == 200 else { throw ConsulFailure(answer.text) }
         let json: JSONValue = try answer.json
         (self.phase, self.hasNode) = (MigrationPhase(rawValue: json.text("Phase")), json.text("Node") == "known")

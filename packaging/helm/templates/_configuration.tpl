@@ -48,6 +48,4 @@ join_token_file: /serai/join/token
 auto_config: {enabled: true, intro_token_file: /serai/join/token}
 tls: {internal_rpc: {ca_file: /serai/join/ca.pem}}
 {{- end }}
-# An agent of 0.5.0 may restart during an upgrade. It needs this file, and does not know the key for the ConfigMap.
-kubernetes: {names_file: /serai/configuration/names}
 {{- end }}

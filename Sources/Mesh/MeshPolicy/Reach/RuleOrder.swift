@@ -99,7 +99,6 @@ struct RuleOrder {
             self.note(.unused, item, "may have no effect: the matches are too many or too intricate to compare")
             end = items[..<end].firstIndex { $0.undercuts(item) } ?? end
         }
-        if end < items.count { self.note(.changed, item, "now comes before", items[end]) }
         items.insert(item, at: end)
     }
 
