@@ -140,7 +140,7 @@ enum AccessUseHandlers {
         return (all, missing)
     }
 
-    /// Nodes with an agent that has reported nothing lately: it is older, or records nothing.
+    /// Nodes with an agent that has reported nothing lately: it is away, or records nothing.
     private static func silent(in registry: Registry, _ nodes: [String: UInt64]) -> [String] {
         registry.allNodes().value.map(\.name).filter { name in
             (nodes[name] ?? 0) + 600 < self.now && registry.check(Registry.agentCheckID, onNode: name) != nil

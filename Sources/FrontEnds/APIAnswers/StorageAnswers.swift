@@ -68,8 +68,7 @@ public struct JournalChange: Codable, Sendable {
     /// The name of a key need not be UTF-8.
     var Name: JSONPiece
     public var Service: String
-    /// Nil from older servers.
-    public var ServiceID: String?
+    public var ServiceID: String
     public var Node: String
     public var Before: String
     public var After: String

@@ -152,7 +152,7 @@ extension Mirror {
             if passed.values == nil {
                 self.logger.warning(
                     "the finish can't compare the values of keys, so it misses direct writes to those that others write",
-                    metadata: ["reason": "too many writes, a very long key, or a server of an older version"])
+                    metadata: ["reason": "too many writes, or a very long key"])
             }
             let changes: [String] = try await NIOThreadPool.singleton.runIfActive {
                 passed.others(from: earlier, to: now, isSecondary: isSecondary)

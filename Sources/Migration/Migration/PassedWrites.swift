@@ -21,7 +21,7 @@ struct PassedWrites: Sendable, Codable {
     var rows: Set<String> = []
     /// The first words of the other paths after `/v1/`, such as `acl`.
     var subjects: Set<String> = []
-    /// Nil if they are not all known: there were too many, or a server has an older version.
+    /// Nil if they are not all known: there were too many, or a key was too long.
     var values: KeyValues? = .init()
 
     /// Beyond this, all keys count as written through Serai.

@@ -22,7 +22,7 @@ struct EntryTrial {
     /// - Parameter isChecked: true to throw if this datacenter would refuse the entry.
     func cuts(isChecked: Bool) async throws -> [String] {
         let own: AgentReply? = isChecked ? try await self.ask(self.client) : try? await self.ask(self.client)
-        if isChecked, own?.text != "true" { throw CommandFailure("Error! -dry-run needs a newer server") }
+        if isChecked, own?.text != "true" { throw CommandFailure("Error! -dry-run needs a server of Serai") }
         var found: [String] = own?.headers["x-serai-warning"].map { [$0] } ?? []
         guard self.isOfDefaults else { return found }
         let names: [String]? = try? await self.client.send(.GET, "/v1/catalog/datacenters").decoded([String].self)
@@ -56,7 +56,7 @@ struct EntryTrial {
         [.proxyDefaults, .serviceDefaults].contains(ConfigEntry.Kind(rawValue: self.name.kind))
     }
 
-    /// An older server ignores `dry-run`. No entry has this index, so it writes nothing.
+    /// Consul ignores `dry-run`. No entry has this index, so it writes nothing.
     private func ask(_ client: APIClient) async throws -> AgentReply {
         try await client.demand(
             .PUT, "/v1/config", query: [("dry-run", "true"), ("cas", "\(Int64.max)")], body: Array(self.json.utf8),

@@ -91,7 +91,7 @@ import Testing
         var ward = Ward()
         ward.standing("s2", "s3") { $0.version = "0.10.0" }
         ward.catalog { $0.nodes[3].version = nil }
-        #expect(ward.found == ["mixed-versions s1,a1,a2"])
+        #expect(ward.found == ["mixed-versions s1,a2"])
         #expect(ward.report.unseen.map(\.what) == ["the disk, clock and proxies of a1"])
     }
 

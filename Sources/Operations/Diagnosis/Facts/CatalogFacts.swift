@@ -7,7 +7,7 @@ public struct CatalogFacts: Sendable, Equatable, Codable {
     public struct Node: Sendable, Equatable, Codable {
         public var name: String
         public var host: String
-        /// Nil for releases up to 0.3.0.
+        /// Nil if no agent of Serai has written one, as for Consul's nodes.
         public var version: String?
         /// True if the leader has ended its lease.
         public var isFailed: Bool
@@ -23,10 +23,9 @@ public struct CatalogFacts: Sendable, Equatable, Codable {
     /// Servers and client agents, but no nodes that were registered by hand.
     public var nodes: [Node] = []
     public var deadRoutes: [DeadRoute] = []
-    /// Nil from releases up to 0.5.0.
-    public var rules: [RuleRemark]?
-    /// See `Registry.permissiveServices`. Nil from releases up to 0.4.0.
-    public var permissive: [String]?
+    public var rules: [RuleRemark] = []
+    /// See `Registry.permissiveServices`.
+    public var permissive: [String] = []
     /// The seconds until the mesh's CA can sign no more, unless an operator acts. Nil without a CA.
     public var authoritySeconds: Int64?
     /// Why the leader can't use Vault.

@@ -35,7 +35,7 @@ public struct Examination: Sendable, Equatable, Codable {
         seen.troubles = self.troubles.mapValues { $0.seen(by: caller) }
         seen.catalog?.hideRules(from: caller)
         seen.catalog?.deadRoutes.removeAll { !$0.isVisible(to: caller) }
-        seen.catalog?.permissive?.removeAll { $0 != "*" && !caller.permits(.read(.service, $0)) }
+        seen.catalog?.permissive.removeAll { $0 != "*" && !caller.permits(.read(.service, $0)) }
         return seen
     }
 }

@@ -1,4 +1,4 @@
-// Facts travel between nodes as JSON. A new field must be optional, because older nodes don't send it.
+// Facts travel between nodes as JSON. A new field must be optional, because nodes of 0.6.0 don't send it.
 // All times are in milliseconds.
 
 /// A server's place in the cluster. It costs nothing to find out, and each node of the cluster may know it.

@@ -32,7 +32,7 @@ extension RuleRemark {
 
 extension CatalogFacts {
     mutating func hideRules(from caller: Caller) {
-        self.rules?.removeAll { rule in
+        self.rules.removeAll { rule in
             guard let need = ConfigEntry.Kind(rawValue: rule.kind)?.needToRead(rule.name) else { return true }
             return !caller.permits(need)
         }

@@ -28,16 +28,16 @@ extension ClusterFacts {
     }
 
     var versionFindings: [Finding] {
-        let old: String = "0.3.0 or older"
         let written: (String) -> String? = { name in self.catalog?.nodes.first { $0.name == name }?.version }
         let silent: Set<String> = Set(self.silentAgents)
-        let nodes: [(name: String, version: String)] =
-            self.servers.filter(\.isAlive).compactMap { server in
-                (server.standing?.version ?? written(server.name)).map { (server.name, $0) }
-            } + self.agents.filter { !silent.contains($0.name) }.map { ($0.name, $0.version ?? old) }
+        var nodes: [(name: String, version: String)] = self.servers.filter(\.isAlive).compactMap { server in
+            (server.standing?.version ?? written(server.name)).map { (server.name, $0) }
+        }
+        for agent in self.agents where !silent.contains(agent.name) {
+            if let version = agent.version { nodes.append((agent.name, version)) }
+        }
         func order(_ version: String) -> [Int] {
-            version == old
-                ? [] : version.prefix { $0 != "+" }.split(separator: ".").map { Int($0) ?? 0 } + [version.count]
+            version.prefix { $0 != "+" }.split(separator: ".").map { Int($0) ?? 0 } + [version.count]
         }
         let versions: [String] = nodes.map(\.version).unique.sorted { order($0).lexicographicallyPrecedes(order($1)) }
         guard versions.count > 1, let newest = versions.last else { return [] }

@@ -41,7 +41,8 @@ extension ClusterFacts {
         let agents: [String] = self.agents.filter { $0.version == nil && !$0.isFailed }.map(\.name)
         if !agents.isEmpty {
             unseen.append(
-                Unseen("the disk, clock and proxies of \(Words.list(agents))", why: "versions up to 0.3.0 don't tell"))
+                Unseen(
+                    "the disk, clock and proxies of \(Words.list(agents))", why: "no version of Serai is known there"))
         }
         if !self.seen.answers.contains(where: \.seesServices) {
             unseen.append(Unseen("proxies and routes", why: "your token lacks service:read for all or some services"))

@@ -24,7 +24,7 @@ public struct HeldIntentions: Sendable, Equatable, Codable {
             case .refused: "its agent refuses it. Restart it with a valid token"
             case .disconnected: "it is not connected to its agent. Read its log, and restart or stop it"
             case .agentFailed: "its agent does not reach the servers. Bring the agent back, or stop the proxy"
-            case .unreported: "its agent has not reported on it. Upgrade that agent if it has an older version"
+            case .unreported: "its agent has not reported on it"
             }
         }
     }

@@ -5,7 +5,7 @@ import Units
 public struct TrafficPair: Hashable, Sendable {
     public var source: String
     public var destination: String
-    /// The subset of the destination that the calls were sent to. Empty for all instances, and from releases up to 0.3.0.
+    /// The subset of the destination that the calls were sent to. Empty for all instances.
     public var subset: String
 
     public init(source: String, destination: String, subset: String = "") {
@@ -66,7 +66,6 @@ public struct TrafficReport: Codable, Sendable {
     private struct Row: Codable {
         var Source: String
         var Destination: String
-        /// Releases up to 0.3.0 ignore it, and add up the rows of a pair.
         var Subset: String?
         var Requests: UInt64
         var Failures: UInt64

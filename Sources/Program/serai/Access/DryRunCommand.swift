@@ -87,7 +87,7 @@ public struct DryRunAnswer: Sendable {
         warn(answer.texts("MissingServers"), "these servers did not respond, so what they have recorded is missing")
         warn(
             answer.texts("SilentNodes"),
-            "these nodes have reported nothing in the last 10 minutes, so they may lack here (an older version, or acl.record_uses is off)"
+            "these nodes have reported nothing in the last 10 minutes, so they may lack here (they are away, or acl.record_uses is off)"
         )
         if let lost = answer.fields["NotRecorded"]?.integer, lost > 0 {
             warnings.append("Warning: the record was full, so \(lost) uses of permissions are missing")

@@ -128,11 +128,6 @@ struct DoctorCommand: AsyncParsableCommand {
             self.failure(
                 client, text, remedy: "Use a token with operator:read.",
                 command: "serai doctor -token-file operator.token")
-        case 404:
-            self.failure(
-                client, "The agent at \(client.base) runs a version without the doctor.",
-                remedy: "Ask a newer node with -http-addr. If the new package is installed here, restart the agent.",
-                command: "sudo systemctl restart serai")
         default:
             self.failure(
                 client, text, remedy: "Try again, or ask another node with -http-addr.", command: "serai doctor")

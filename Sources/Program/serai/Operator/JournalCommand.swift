@@ -109,7 +109,7 @@ extension JournalChange {
         case "service":
             return "service \(self.serviceAndInstance(self.name)) on \(self.Node) \(self.verb)\(self.details)"
         case "check":
-            let service = self.serviceAndInstance(self.ServiceID ?? "")
+            let service = self.serviceAndInstance(self.ServiceID)
             let owner = self.Service.isEmpty ? self.Node : "\(service) on \(self.Node)"
             let now = self.After.isEmpty ? "deregistered" : self.After
             let was = self.Before.isEmpty ? "" : " (was \(self.Before))"

@@ -58,7 +58,7 @@ struct RaftRecover: AsyncParsableCommand {
             report.noteNewCluster(made.id, copy: made.copy)
         } else {
             if server.isRunning, self.format == .pretty { Output.line("\nThe server recovers and starts again.") }
-            let done: (kept: UInt64, copy: String?) = try await server.recover(inviting: plan.answering.map(\.id))
+            let done: (kept: UInt64, copy: String) = try await server.recover(inviting: plan.answering.map(\.id))
             if server.isRunning, await !server.leads() {
                 throw CommandFailure(
                     "Error! \(self.directory) is recovered, but its server does not lead: read its log")

@@ -91,17 +91,13 @@ struct RecoveryReport: Encodable {
             """
     }
 
-    mutating func noteRecovered(keeping kept: UInt64, copy: String?) {
+    mutating func noteRecovered(keeping kept: UInt64, copy: String) {
         self.isChanged = true
         let directory = self.plan.chosen.place
         var steps: [String] = self.isRunning ? [] : ["Start this server, with its configuration as it is."]
-        let joining = self.plan.answering.filter { $0.lastTerm != nil }.map(\.name)
+        let joining: [String] = self.plan.answering.map(\.name)
         if !joining.isEmpty {
             steps.append("These servers join again by themselves: \(joining.joined(separator: ", ")).")
-        }
-        let older = self.plan.answering.filter { $0.lastTerm == nil }.map(\.name)
-        if !older.isEmpty {
-            steps.append("Upgrade these servers, then they join again: \(older.joined(separator: ", ")).")
         }
         if !self.plan.lost.isEmpty {
             steps += [
@@ -126,7 +122,6 @@ struct RecoveryReport: Encodable {
             Next:
             \(steps.map { "  " + $0 }.joined(separator: "\n"))
             """
-        guard let copy else { return }
         self.noteWayBack(
             to: copy,
             after: "stop all nodes, and remove DATA/generation on each. Leave new servers off.\n"

@@ -42,8 +42,8 @@ struct RemainingServer {
         }
     }
 
-    /// - Returns: the last entry that is kept, and the path of the log from before. Older servers keep none.
-    func recover(inviting invited: [UInt64]) async throws -> (kept: UInt64, copy: String?) {
+    /// - Returns: the last entry that is kept, and the path of the log from before.
+    func recover(inviting invited: [UInt64]) async throws -> (kept: UInt64, copy: String) {
         try await Self.working(in: self.directory) {
             guard let ticket else {
                 let done: (kept: LogIndex, copy: String) = try RecoveryStep(in: self.directory).run(
@@ -53,9 +53,9 @@ struct RemainingServer {
                 return (done.kept.rawValue, done.copy)
             }
             let answer = try await Self.ask(.recover(ticket: ticket, invited: invited), in: self.directory)
-            guard case .recovered(let kept, let copy) = answer else { throw Self.failure(answer) }
+            guard case .recovered(let kept, let copy?) = answer else { throw Self.failure(answer) }
             // A server in a container knows its data directory by another path.
-            return (kept, copy?.split(separator: "/").last.map { "\(self.directory)/\($0)" })
+            return (kept, copy.split(separator: "/").last.map { "\(self.directory)/\($0)" } ?? copy)
         }
     }
 

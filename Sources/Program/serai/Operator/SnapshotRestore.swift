@@ -97,14 +97,8 @@ struct SnapshotRestore: AsyncParsableCommand {
         let query: [String] =
             self.selectors.map { "only=" + PercentEncoding.of($0) } + (self.overwrites ? ["overwrite"] : [])
         let path: String = "/v1/snapshot/plan?" + query.joined(separator: "&")
-        do {
-            return try await self.send(backup, .POST, path, client, then: "The server compares the backup")
-                .decoded(UndoPlan.self)
-        } catch let error as APIClientError where [404, 405].contains(error.refusal?.status) {
-            throw CommandFailure(
-                "Error! Nothing was restored: the agent or its server is too old for -only. Ask an upgraded server of Serai"
-            )
-        }
+        return try await self.send(backup, .POST, path, client, then: "The server compares the backup")
+            .decoded(UndoPlan.self)
     }
 
     private func show(_ document: Document) throws {

@@ -67,10 +67,6 @@ struct UndoCommand: AsyncParsableCommand {
 
 extension AgentReply {
     func demandOldValues(failing: String) throws {
-        if self.status == 404 {
-            throw CommandFailure(
-                "\(failing): the agent or its server keeps no old values. Ask an upgraded server of Serai")
-        }
         try self.demandSuccess(failing: failing)
         self.showWarning()
     }
