@@ -70,7 +70,7 @@ def test_a_lost_server_is_the_same_finding_as_on_the_command_line(browser, clust
 
 def test_nodes_and_servers_show_their_own_version_beside_that_of_consul(browser, cluster, operator):
     own = cluster.agent().get("/v1/agent/self")["Config"]
-    # As a released node registers itself.
+    # As a node of Consul registers itself.
     older = {"Node": "older", "Address": "10.0.0.1", "NodeMeta": {"consul-version": own["Version"]}}
     cluster.any_server().put("/v1/catalog/register", older)
     page = Interface(browser, cluster.agent(), "nodes", operator)

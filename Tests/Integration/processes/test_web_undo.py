@@ -192,7 +192,7 @@ def test_a_token_that_only_reads_sees_the_differences_and_no_button(browser, clu
         assert "Restore it" not in page.text()
 
 
-def test_the_page_tells_of_gaps_and_is_quiet_with_older_servers(browser, cluster, server, writer):
+def test_the_page_tells_of_gaps(browser, cluster, server, writer):
     """The page itself makes up these answers."""
     server.put("/v1/kv/shop/plain", b"here")
     page = Interface(browser, cluster.agent(), "kv/shop/plain", writer)
@@ -212,8 +212,6 @@ def test_the_page_tells_of_gaps_and_is_quiet_with_older_servers(browser, cluster
     page.shows("may be missing: the budget is used up.", ".before")
     page.shows("An operator has erased the content.", CHANGES)
     page.has(".before button", 0)
-    answer(404, "")
-    page.has(".before", 0)
 
 
 def test_the_history_and_its_question_have_no_barriers_on_a_narrow_screen(browser, cluster, server, writer):

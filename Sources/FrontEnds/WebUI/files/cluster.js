@@ -144,8 +144,7 @@ export function open(main, signal) {
       h('div', { class: 'share' }, rows.map(([version, number]) => [h('span', {}, version),
         h('svg', { viewBox: '0 0 100 1', preserveAspectRatio: 'none', 'aria-hidden': 'true' }, h('path', { d: `M0 0h${Math.max(0.5, number / all * 100)}v1H0z` })),
         h('span', { class: 'num' }, number === all ? count(number) : h('a', { href: `${to('nodes')}?filter=version:${encodeURIComponent(version)}` }, count(number)))])),
-      h('p', { class: 'under' }, found.has('unknown') && 'Releases up to 0.3.0 do not tell their version. ',
-        `To clients of Consul they respond as ${list([...new Set(nodes.map(node => node.Meta?.['consul-version']).filter(Boolean))].slice(0, 4))}.`))
+      h('p', { class: 'under' }, `To clients of Consul they respond as ${list([...new Set(nodes.map(node => node.Meta?.['consul-version']).filter(Boolean))].slice(0, 4))}.`))
   }
 
   /** @param {Cluster} cluster */

@@ -42,8 +42,7 @@ async function look() {
     if (await mayRead()) report = (await get('operator/doctor', end.signal, secret)).value
     else why = lacking()
   } catch (error) {
-    why = error.status === 403 ? lacking() : error.status === 404 ? () => 'This agent or its servers are too old for serai doctor. Upgrade them.'
-      : () => `serai doctor did not respond: ${error.message}`
+    why = error.status === 403 ? lacking() : () => `serai doctor did not respond: ${error.message}`
   }
   known = { secret, at: Date.now(), report, why }
   isLooking = false

@@ -78,7 +78,7 @@ function absencesOf({ kind, name, instances, line }) {
 /** When it was registered, if that was within the last hour. @param {any} cause */
 export const birth = cause => absencesOf(cause).map(([, to]) => to).filter(Number.isFinite).at(-1)
 
-/** Reads what is new in the journal. Older servers have none, and then the page only knows what it has seen. @param {AbortSignal} signal */
+/** Reads what is new in the journal. @param {AbortSignal} signal */
 export async function remember(signal) {
   const from = new Date(Date.now() - hour), asked = new Date()
   const read = async (kinds, known) => {

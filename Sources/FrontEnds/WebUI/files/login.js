@@ -45,9 +45,8 @@ export function entrance(changed, redraw) {
     try {
       methods = (await get('internal/ui/login-methods')).value
       isKnown = true
-    } catch (error) {
-      // Older servers do not tell them. Other failures pass.
-      isKnown = error.status === 404
+    } catch {
+      isKnown = false
     }
     redraw()
   }

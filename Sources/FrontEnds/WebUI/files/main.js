@@ -204,7 +204,7 @@ function watchHealth() {
       return start()
     }
     state.overview = null
-    state.refusal = error.status === 404 ? new Error('The servers are older than this agent and do not know this page. Upgrade them.') : error
+    state.refusal = error
     due()
   })
 }

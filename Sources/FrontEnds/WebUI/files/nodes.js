@@ -18,7 +18,7 @@ const byName = (a, b) => a.Name < b.Name ? -1 : a.Name > b.Name ? 1 : 0
 /** Nodes that fail, then nodes with services that fail. */
 const rank = line => ['critical', 'warning', 'maintenance', 'passing'].indexOf(line.Status) + (line.Status === 'passing' && !line.Critical && !line.Warning ? 1 : 0)
 const zone = line => line.Meta.zone ?? line.Meta['availability-zone'] ?? line.Meta.region ?? ''
-/** Releases of Serai up to 0.3.0 only tell the version of Consul that they answer as. */
+/** During a migration, the nodes of Consul tell only its version. */
 const version = line => line.Meta['serai-version'] ?? (consul(line) && 'unknown')
 const consul = line => line.Meta['consul-version'] ?? ''
 

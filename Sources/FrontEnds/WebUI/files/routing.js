@@ -162,7 +162,7 @@ export function routing(signal, name, changed) {
   function draw(kind, isPartial, isAnonymous) {
     const section = (...children) => h('section', { class: 'routing', 'aria-labelledby': 'routing', key: 'routing' }, children)
     const title = h('h2', { id: 'routing' }, kind?.endsWith('-gateway') || known?.Kind ? 'Listeners and routes' : 'Where its calls go')
-    if (!known) return refusal?.status === 404 && kind && section(h('header', {}, title), h('p', { class: 'dim' }, 'The servers are too old to tell. Upgrade them.'))
+    if (!known) return false
     isFiltered ||= isAnonymous
     const led = known.LedFrom && h('p', { class: 'led' }, 'The routing of ', known.LedFrom.map((other, place) => [place > 0 && ', ', h('a', { href: toService(other) }, other)]), known.Cut && ' and perhaps others', ' leads here, too.')
     if (!known.Listeners.length) {
@@ -196,7 +196,7 @@ export function routing(signal, name, changed) {
       isShort && h('button', { type: 'button', onclick: () => { isWhole = true; changed() } }, shown.length < routes.length ? `Show all ${count(routes.length)} routes` : 'Show more instances'),
       known.Cut && under(['There are more routes than this page shows. ', h('code', {}, 'serai connect explain'), ' follows any request.']),
       known.Unreached && under(`No route leads to ${many(known.Unreached, 'instance')} of ${name}.`),
-      loose > 0 && under(`${many(loose, 'more request')} had no subset: sent before there were subsets, or counted by an older agent.`),
+      loose > 0 && under(`${many(loose, 'more request')} had no subset: sent before there were subsets.`),
       isFiltered && under('Your token may not see all services, sidecars and nodes here, so instances and calls may be missing.'),
       !isFiltered && isPartial && under('Calls from services that your token may not read are not counted.'), led)
   }

@@ -60,7 +60,7 @@ export async function calls(signal, show) {
   while (!signal.aborted) {
     if (!document.hidden) {
       const last = await get(`internal/traffic?subsets&since=${seconds}s`, signal)
-        .then(({ value }) => [value.Pairs, ''], error => [undefined, error.status === 404 ? '' : error.message])
+        .then(({ value }) => [value.Pairs, ''], error => [undefined, error.message])
       if (signal.aborted) return
       asking.set(signal, Object.assign(own, { last }))
       for (const one of own.shows) one(...last)

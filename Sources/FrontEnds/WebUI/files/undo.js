@@ -94,8 +94,7 @@ export function list(signal, redraw, present) {
       }
       if (mine === query) [changes, hasMore, missing, failure] = [[...newer, ...value.Changes], value.More, value.Missing, '']
     } catch (error) {
-      // Older servers have no history.
-      failure = [403, 404].includes(error.status) ? '' : `The history could not be read: ${error.status ? error.message : 'no response'}`
+      failure = error.status === 403 ? '' : `The history could not be read: ${error.status ? error.message : 'no response'}`
       if (!error.status || error.status === 429 || error.status >= 500) {
         await new Promise(done => setTimeout(done, 3000))
         isStale = true
