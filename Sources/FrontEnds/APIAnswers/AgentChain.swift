@@ -29,7 +29,6 @@ public struct AgentChain: Codable, Sendable {
 
     /// A route or a split.
     public struct Step: Codable, Sendable {
-        /// Nil in the splits of older agents.
         var Definition: JSONPiece?
         /// A split's share in percent. Nil means 0.
         public var Weight: Double?

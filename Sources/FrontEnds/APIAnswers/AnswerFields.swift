@@ -1,6 +1,6 @@
 import JSON
 
-/// A field of an answer that our clients don't read. Consul or an older server may leave it out, or give it another type.
+/// A field of an answer that our clients don't read. Consul or a server of 0.6.0 may leave it out, or give it another type.
 @propertyWrapper
 struct WriteOnly<Value: Encodable & Sendable>: Codable, Sendable {
     var wrappedValue: Value?

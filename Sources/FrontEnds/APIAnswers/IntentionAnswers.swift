@@ -68,7 +68,7 @@ public struct ConnectionRules: Codable, Sendable {
     public var OutboundNeedsEnvoy: [String]?
     public var Ignored: [String]?
 
-    /// If inbound calls need Envoy, everybody is denied. So proxies of older versions refuse them, too.
+    /// If inbound calls need Envoy, everybody is denied.
     public init(_ rules: DestinationRules, _ settings: EnvoyOnlySettings) {
         func allows(_ source: String) -> Bool {
             settings.inbound.isEmpty && rules.decide(from: source, request: nil) == .allow

@@ -128,7 +128,7 @@ public struct APIRequest: Sendable {
 
     public var deletesTree: Bool { self.method == .delete && self.query.has("recurse") }
 
-    /// The target for Consul or another server. Consul and older versions take `recurse=false` for a tree.
+    /// The target for Consul or another server. Consul takes `recurse=false` for a tree.
     public var forwardedTarget: String {
         guard self.query.hadFalseFlag, let mark = self.target.utf8.firstIndex(of: UInt8(ascii: "?")) else {
             return self.target

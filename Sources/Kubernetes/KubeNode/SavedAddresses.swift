@@ -5,7 +5,7 @@ import MeshAddresses
 import NIOPosix
 
 /// The addresses in an agent's data directory. Proxies get them if the agent starts while the API server is away.
-/// `cluster-ips.json` of 0.5.0 has no endpoints, so it is not read. It stays for a rollback.
+/// `cluster-ips.json` of 0.5.0 has no endpoints, so it is not read.
 struct SavedAddresses: Sendable, Equatable, Codable {
     private static let file: String = "/addresses.json"
 

@@ -77,7 +77,7 @@ struct AgentChanges {
 
     /// Which settings give `ports.grpc` TLS depends on Consul's version, so this asks the port. Without TLS, it answers the
     /// preface of HTTP/2 with a SETTINGS frame (RFC 9113, 3.4).
-    /// - Returns: nil if the port is closed. The rule of the older versions applies then, which keeps TLS.
+    /// - Returns: nil if the port is closed. The rule of older Consuls applies then, which keeps TLS.
     private static func refusesPlainGRPC(_ host: String, _ port: Int) -> Bool? {
         let near: String = host == "0.0.0.0" ? "127.0.0.1" : host == "::" ? "::1" : host
         let address: SocketAddress?

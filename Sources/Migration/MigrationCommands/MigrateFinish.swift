@@ -95,7 +95,7 @@ struct MigrateFinish: AsyncParsableCommand {
         return UInt32(clamping: time.rawValue / 1_000_000)
     }
 
-    /// The outcome tells whether it came in time. Servers of older versions refuse the empty body.
+    /// The outcome tells whether it came in time.
     private func cancel(_ request: FinishRequest, _ client: APIClient) async throws {
         let reply: AgentReply? = try? await client.respond(
             .PUT, APIClient.migration + "/finish", query: [("cancel", "\(request.id)")], body: nil,

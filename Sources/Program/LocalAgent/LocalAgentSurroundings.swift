@@ -7,7 +7,7 @@ public struct CatalogNode: Sendable, Equatable {
     public var node: LogNode
     public var services: [LogService]
     public var checks: [LogCheck]
-    /// See `Registry.recentChecks`. Older servers name none.
+    /// See `Registry.recentChecks`.
     public var recentChecks: Set<String> = []
     /// The next full sync waits for this many of its intervals. It is above 1 in a large cluster.
     public var intervalFactor: UInt64 = 1

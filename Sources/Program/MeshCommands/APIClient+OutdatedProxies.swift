@@ -38,7 +38,7 @@ extension APIClient {
         while true {
             let reply: AgentReply? = try? await self.send(
                 .GET, "/v1/connect/outdated-proxies", query: [("destination", destination)], timeout: .seconds(2))
-            // Older servers lack the route.
+            // Consul lacks the route.
             if reply?.status == 404 { return (nil, []) }
             guard let reply, reply.status == 200, let found = try? reply.decoded(OutdatedProxies.self),
                 stamp == nil || found.Stamp != nil

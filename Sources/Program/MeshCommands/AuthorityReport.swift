@@ -4,7 +4,7 @@ import NIOCore
 
 /// The lines of `connect status` about a root in Vault, or in the primary datacenter.
 enum AuthorityReport {
-    /// Empty for the built-in CA, for older servers, and without servers: the list of proxies must work then, too.
+    /// Empty for the built-in CA and without servers: the list of proxies must work then, too.
     static func lines(from client: APIClient) async -> [String] {
         let answer = try? await client.demand(
             .GET, "/v1/connect/ca/status", query: [("stale", nil)], timeout: .seconds(2), failing: "")

@@ -122,7 +122,7 @@ public struct APIOptions: ParsableArguments, Sendable {
         return client
     }
 
-    /// For commands that the agent itself carries out. An older agent ignores `?dc` on their routes.
+    /// For commands that the agent itself carries out. Consul and agents of 0.6.0 ignore `?dc` on their routes.
     public func demandOwnDatacenter() async throws {
         guard let wanted = self.datacenter?.lowercased(), !wanted.isEmpty else { return }
         let names: [String] = try await self.datacenterNames()

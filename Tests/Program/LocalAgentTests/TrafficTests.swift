@@ -99,13 +99,13 @@ struct TrafficTests {
         #expect(tally.metrics.first { $0.name == "serai.mesh.requests" }?.value == 5)
     }
 
-    @Test func subsetsTravelInRowsThatOlderNodesAddUp() throws {
+    @Test func subsetsTravelInRowsOfTheirOwn() throws {
         let canary = TrafficPair(source: "web", destination: "api", subset: "v2")
         let traffic: Traffic = [self.pair: self.requests(9), canary: self.requests(1)]
         let bytes = TrafficReport(traffic).bytes
         #expect(TrafficReport(bytes: bytes)?.traffic == traffic)
         #expect(traffic.withoutSubsets == [self.pair: self.requests(10)])
-        // As releases up to 0.3.0 read it, and write it.
+        // As releases up to 0.3.0 have stored it.
         let older = String(decoding: bytes, as: UTF8.self).replacingOccurrences(of: "Subset", with: "Unknown")
         #expect(TrafficReport(bytes: Array(older.utf8))?.traffic == traffic.withoutSubsets)
         let tally = TrafficTally()

@@ -9,7 +9,7 @@ import Units
 /// - A pod's absence from the watch proves nothing, because a sidecar can be faster than the watch. A direct read decides.
 /// - A check keeps its status while nothing is known of its pod.
 /// - A new instance may lack its grant for `grantDelay`, because a login can be faster than the agent's grants.
-/// - The check of a starting pod stays as it was registered. Agents of 0.5.0 divert a cluster IP once a check has changed.
+/// - The check of a starting pod stays as it was registered.
 public struct NodePods: Sendable {
     public struct Service: Sendable, Equatable {
         public var id: String

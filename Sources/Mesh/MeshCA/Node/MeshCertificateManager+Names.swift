@@ -13,8 +13,8 @@ extension MeshCertificateManager {
         self.askForDue()
     }
 
-    /// The servers decide which names a service may have. A server leaves names out if it does not know the config entry yet,
-    /// or if it runs an older version. So the manager asks again at once, then after 2 s, 4 s and so on, up to an hour.
+    /// The servers decide which names a service may have. A server leaves names out if it does not know the config entry yet.
+    /// So the manager asks again at once, then after 2 s, 4 s and so on, up to an hour.
     func renewIfShort(_ name: String) {
         guard let entry = self.entries[name], let cached = entry.cached, !entry.names.isEmpty,
             !Set(entry.names).isSubset(of: cached.leaf.hostNames)

@@ -4,7 +4,7 @@ import Registry
 // The bundles of peers, and what is exported to them. The rows of a peer are followed like those of a datacenter.
 
 extension ViewTopic {
-    /// Older servers refuse it, so it is followed only once there is a peer.
+    /// It is followed only once there is a peer.
     static let meshPeers: ViewTopic = .documents(ConfigEntry.Kind.exportedServices.rawValue, Registry.peeringKind)
 }
 

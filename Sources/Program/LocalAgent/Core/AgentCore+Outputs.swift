@@ -3,7 +3,7 @@ import Protocol
 import Units
 
 // Outputs that changed without a change of status. About once a second, the agent sends them to its server, which passes them on to
-// the other servers. This does not use the log. If the servers don't accept them, because they have an older version for instance,
+// the other servers. This does not use the log. If the servers don't accept them,
 // the outputs are written to the catalog after `check_update_interval`.
 
 extension AgentCore {

@@ -74,7 +74,7 @@ extension AccessPage {
         var page = AccessPage(width: 18)
         if !token["Name"].isEmpty { page.row("Name", token["Name"]) }
         page.row("AccessorID", token["AccessorID"])
-        // Lists of older servers have no secrets.
+        // Lists of an old Consul have no secrets.
         if token.fields["SecretID"] != nil { page.row("SecretID", token["SecretID"]) }
         page.row("Description", token["Description"])
         page.row("Local", token.fields["Local"] == .bool(true) ? "true" : "false")
