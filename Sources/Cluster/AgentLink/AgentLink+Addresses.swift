@@ -12,13 +12,6 @@ import Units
 // Where an agent looks for its servers: at the configured addresses, at those that the cluster last reported, and at those that
 // a search finds if these fail. The reported ones are stored for the next start.
 extension AgentLink {
-    func learnServers(_ connections: Connections, from server: String) async {
-        var request = PeerRequest()
-        request.status = PeerStatus()
-        let response = await connections.pool.ask(request, of: server, timeout: .seconds(2))
-        if case .status(let status) = response?.kind { self.learn(Array(status.peers.prefix(32))) }
-    }
-
     func findCandidates() {
         guard let found = self.settings.search?.look(logger: self.logger).addresses else { return }
         self.state.withLock { state in

@@ -68,7 +68,7 @@ extension AgentLink {
         let (verdict, hasChanged, isNews): (HomeCluster.Verdict, Bool, Bool) = self.state.withLock { state in
             let before: HomeCluster.Stored = state.home.stored
             let verdict: HomeCluster.Verdict = state.home.judge(
-                lease.ack.hasCluster ? lease.ack.cluster : nil, servers: Array(lease.ack.servers.prefix(32)),
+                lease.ack.cluster, servers: Array(lease.ack.servers.prefix(32)),
                 lacksEntries: lacksEntries, at: self.steadyTime)
             let hadStandIn: Bool = state.standIn != nil
             if verdict == .empty, state.standIn?.address ?? address == address {

@@ -99,8 +99,7 @@ extension AgentLink {
             for observer in observers { observer(event) }
             if case .renewed = event { break }
             self.wakeCalls()
-        case .maintain(let server, let learnsServers):
-            self.maintenanceRequests.continuation.yield((server, learnsServers))
+        case .maintain(let server): self.maintenanceRequests.continuation.yield(server)
         case .trace(let trace): self.log(trace)
         }
     }
@@ -176,12 +175,10 @@ extension AgentLink {
         }
     }
 
-    /// Updates the list of servers and renews the certificate. That may be slow, so the lease does not wait for it. Runs until
-    /// cancelled.
+    /// Renews the certificate. That may be slow, so the lease does not wait for it. Runs until cancelled.
     func maintain(_ connections: Connections) async {
         var (wanted, wasInCatalog): (ServedNames?, Bool) = (nil, false)
-        for await (server, learnsServers) in self.maintenanceRequests.stream {
-            if learnsServers { await self.learnServers(connections, from: server) }
+        for await server in self.maintenanceRequests.stream {
             await self.lookForFormerCluster()
             let credentials: NodeCredentials = connections.security.credentials
             let names: ServedNames =

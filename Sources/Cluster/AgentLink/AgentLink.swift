@@ -43,11 +43,8 @@ public final class AgentLink: Sendable {
     /// Each input answers a directive or reports the end of a connection, so there are few.
     let inputs: (stream: AsyncStream<Input>, continuation: AsyncStream<Input>.Continuation) =
         AsyncStream.makeStream(of: Input.self)
-    let maintenanceRequests:
-        (stream: AsyncStream<MaintenanceRequest>, continuation: AsyncStream<MaintenanceRequest>.Continuation) =
-            AsyncStream.makeStream(of: MaintenanceRequest.self, bufferingPolicy: .bufferingNewest(1))
-
-    typealias MaintenanceRequest = (server: String, learnsServers: Bool)
+    let maintenanceRequests: (stream: AsyncStream<String>, continuation: AsyncStream<String>.Continuation) =
+        AsyncStream.makeStream(of: String.self, bufferingPolicy: .bufferingNewest(1))
 
     struct State {
         /// The parts that need a certificate. Nil until the agent has one.

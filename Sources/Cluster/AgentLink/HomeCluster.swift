@@ -54,17 +54,10 @@ public struct HomeCluster: Sendable {
     }
 
     /// Judges a server that grants the lease. With `use`, its cluster becomes the agent's.
-    /// - Parameters:
-    ///   - cluster: nil for a server of an older version.
-    ///   - lacksEntries: true if this agent's proxies depend on config entries, and that cluster has none. It then counts as empty.
+    /// - Parameter lacksEntries: true if this agent's proxies depend on config entries, and that cluster has none. It then counts as empty.
     public mutating func judge(
-        _ cluster: PeerCluster?, servers: [String], lacksEntries: Bool = false, at now: UInt64
+        _ cluster: PeerCluster, servers: [String], lacksEntries: Bool = false, at now: UInt64
     ) -> Verdict {
-        guard let cluster else {
-            // Such a server may belong to any cluster.
-            (self.stored, self.silentSince, self.isReleased) = (Stored(), now, false)
-            return .use
-        }
         let offered = Known(
             founding: cluster.founding, history: cluster.history, began: now - min(now, cluster.ageNs), lastLease: now,
             isEmpty: cluster.isEmpty, servers: servers)

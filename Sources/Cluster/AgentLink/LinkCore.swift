@@ -17,8 +17,8 @@ public struct LinkCore: Sendable {
         /// Close the connection to this address. That ends the calls which wait for it.
         case close(String)
         case announce(LinkEvent)
-        /// The server works, so this is the time to renew the certificate and to ask for the list of servers.
-        case maintain(server: String, learnsServers: Bool)
+        /// The server works, so this is the time to renew the certificate.
+        case maintain(server: String)
         case trace(Trace)
     }
 
@@ -230,15 +230,13 @@ public struct LinkCore: Sendable {
         self.chosen = Chosen(address: call.address, renewAt: self.renewal(after: call.sent), renewals: renewals + 1)
         let renewal: LeaseRenewal = .init(
             sent: call.sent, serverContact: Nanoseconds(response.ack.lastContactNs),
-            position: response.ack.applied == 0 ? nil : self.position,
+            position: self.position,
             extraTime: Nanoseconds(
                 NodeProtocol.leaseInterval(for: self.spreadTime).rawValue - NodeProtocol.leaseInterval.rawValue),
             farAges: response.ack.farAges)
         self.directives.append(.announce(.renewed(renewal)))
-        // Older servers must be asked for the list. When one server has failed, others may follow, so that is done often at first.
-        let learnsServers: Bool = response.ack.servers.isEmpty && (renewals < 15 || renewals.isMultiple(of: 3))
-        if learnsServers || self.spreadTime < .seconds(1) || renewals.isMultiple(of: 3) {
-            self.directives.append(.maintain(server: call.address, learnsServers: learnsServers))
+        if self.spreadTime < .seconds(1) || renewals.isMultiple(of: 3) {
+            self.directives.append(.maintain(server: call.address))
         }
         self.move(to: response.ack.moveTo, at: now)
     }
@@ -269,12 +267,12 @@ public struct LinkCore: Sendable {
     }
 
     /// A server has caught up with its leader before it answers the first lease. If it has applied less than the agent
-    /// has seen, the disks of all servers were set back to an earlier day. Older servers say nothing, which is index 0.
+    /// has seen, the disks of all servers were set back to an earlier day.
     private mutating func advance(to ack: PeerAck, after call: Call, at now: Instant) {
         let reported: HistoryPosition = .init(history: HistoryID(ack.history), applied: LogIndex(ack.applied))
         let hasOtherID: Bool =
             reported.history != nil && self.position.history != nil && reported.history != self.position.history
-        if hasOtherID || (call.isFirst && reported.applied > .zero && reported.applied < call.seen) {
+        if hasOtherID || (call.isFirst && reported.applied < call.seen) {
             self.directives += [.trace(.newHistory(from: self.position, to: reported)), .announce(.newHistory)]
             let isSame: Bool = reported.history != nil && reported.history == self.position.history
             self.rollback = isSame ? (call.seen, reported.applied) : nil

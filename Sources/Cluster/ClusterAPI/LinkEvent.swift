@@ -33,7 +33,7 @@ public struct LeaseRenewal: Sendable, Equatable {
     public var sent: Instant
     /// How old the server's own state may have been.
     public var serverContact: Nanoseconds
-    /// Nil if the server has an older version, which does not say it.
+    /// Nil if the server belongs to another datacenter.
     public var position: HistoryPosition?
     /// How much later the next renewal comes than in a small cluster.
     public var extraTime: Nanoseconds

@@ -212,8 +212,8 @@ public struct KnownViews: Sendable {
         _ question: ViewQuestion, _ reply: ViewQuestion.Reply, about topic: ViewTopic, at now: Instant
     ) {
         guard var view = self.views[topic], let open = view.question, open.number == question.number else { return }
-        // A renewal may have overtaken the answer. An older server does not say when it has answered.
-        if case .state(let answer, _) = reply.content, answer.heldNs > 0 { view.isFollowed = false }
+        // A renewal may have overtaken the answer.
+        if case .state = reply.content { view.isFollowed = false }
         self.endQuestion(of: &view)
         let isFirst: Bool = view.shown == nil
         var pause: Nanoseconds = .zero

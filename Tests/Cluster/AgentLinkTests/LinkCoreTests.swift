@@ -411,7 +411,9 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
         var restarted = core
         _ = restarted.answered(2, .success(refusal), at: .start)
         #expect(restarted.server == nil && restarted.withoutServer == .noLeader)
-        _ = core.answered(2, .success(PeerResponse()), at: .start)
+        var lease: PeerResponse = .init()
+        (lease.ack.history, lease.ack.applied) = (1, 100)
+        _ = core.answered(2, .success(lease), at: .start)
         _ = core.lost("a", reason: "reset", at: .start)
         _ = core.lookedUp(3, places: ["a"], at: .start)
         _ = core.answered(4, .success(refusal), at: .start)
@@ -429,17 +431,6 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
             link.accept("a", history: history, applied: applied)
             #expect(link.take().contains("new history") == isNew)
         }
-    }
-
-    @Test func anOlderServerSaysNothingAboutTheHistoryAndTheAgentForgetsNothing() {
-        let link = Link.using(history: 1, applied: 100)
-        link.cut("a")
-        link.answer(link.calls["b"], .success(PeerResponse()))
-        #expect(link.take() == ["close a", "lost", "ask b", "using b"])
-        #expect(link.renewals.last?.position == nil)
-        link.cut("b")
-        link.accept("a", history: 2, applied: 200)
-        #expect(link.take().contains("new history"))
     }
 
     // MARK: - Late answers

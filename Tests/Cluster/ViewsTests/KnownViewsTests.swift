@@ -364,14 +364,6 @@ private final class Agent {
         #expect(self.agent.age == .seconds(9))
     }
 
-    @Test func theAnswerOfAnOlderServerIsAsYoungAsTheLastRenewal() throws {
-        self.agent.pass(29)
-        self.agent.renew()
-        self.agent.pass(1)
-        try self.agent.answer(.nodes, held: 0)
-        #expect(self.agent.age == .seconds(1))
-    }
-
     @Test func withoutAServerAViewAgesFromItsLastRenewal() {
         self.agent.pass(20)
         self.agent.renew()

@@ -72,9 +72,8 @@ import Views
         #expect(self.confirmed() == Array(self.topics.dropFirst()))
     }
 
-    @Test func anOlderServerIsAskedAboutEachView() throws {
+    @Test func afterARefusedComparisonEachViewIsAskedAbout() throws {
         let question: ViewQuestion = try #require(self.sent().first)
-        #expect(ViewTopic(kind: question.request.view.kind, key: []) == nil)
         self.views.answered(question, question.read(.success(.failure(.invalid, "unknown"))), at: self.now)
         let next: [ViewQuestion] = self.sent()
         #expect(next.map(\.topic) == self.topics && self.confirmed().isEmpty)

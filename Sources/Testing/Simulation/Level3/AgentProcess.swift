@@ -122,7 +122,7 @@ final class AgentProcess: @unchecked Sendable {
             self.tellViews { $0.handle(event, at: $1) }
             self.callers.handle(event)
             self.noteRights()
-        case .maintain(let server, _): if !self.link.isInCatalog { self.register(at: server) }
+        case .maintain(let server): if !self.link.isInCatalog { self.register(at: server) }
         case .trace: break
         }
     }
