@@ -15,7 +15,7 @@ extension KnownCallers {
         var newest: UInt64 = 0
         /// All rights were right after this change, which was in this epoch.
         var checked: (index: UInt64, epoch: UInt64) = (0, 0)
-        /// A server has compared all rights with its own in this epoch. Older servers can't.
+        /// A server has compared all rights with its own in this epoch.
         var verifiedEpoch: UInt64?
         /// The check that is under way: the change that it is for, and the tokens that are left.
         var check: (index: UInt64, epoch: UInt64, rest: ArraySlice<TokenProof>)?
@@ -107,7 +107,7 @@ extension KnownCallers {
             self.changes.verifiedEpoch = check.epoch
             return nil
         }
-        // An older server does not catch up before it takes an agent, so it may report a lower index.
+        // A server without a leader has not caught up, so it may report a lower index.
         let rightAt: UInt64 = check.index > self.changes.checked.index ? self.changes.checked.index : 0
         let some: [TokenProof] = Array(check.rest.prefix(TokenProof.mostInQuestion))
         return Inquiry(
@@ -119,8 +119,7 @@ extension KnownCallers {
     /// - Returns: false if it must be asked again after a pause.
     public mutating func checked(_ inquiry: Inquiry, _ answer: PeerHTTPResponse) -> Bool {
         guard inquiry.history == self.changes.history, let check = self.changes.check else { return true }
-        // The server has no access control, or an older version without this question.
-        if [.noAccessControl, .notFound].contains(FailureKind(status: answer.status)) {
+        if FailureKind(status: answer.status) == .noAccessControl {
             (self.changes.checked.epoch, self.changes.check) = (check.epoch, nil)
             return true
         }

@@ -146,7 +146,7 @@ public final class ServerCallers: CallerDirectory {
         let registry = view.registry
         let isSharedSame = index > 0 && registry.sharedAccessIndex <= index
         return proofs.filter { proof in
-            // After a login, every older agent asks about all its tokens.
+            // After a login, every agent that follows all tokens asks about its own.
             if isSharedSame, let token = registry.document(AccessToken.kind, namedExactly: proof.accessor).value,
                 token.modifyIndex <= index
             {

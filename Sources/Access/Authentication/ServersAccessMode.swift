@@ -65,8 +65,11 @@ public final class ServersAccessMode: Sendable {
         let mode: AccessMode
         do throws(ClusterError) {
             answer = try await forwarder.forward(question, timeout: timeout)
-            let said = answer.headers.first { $0.name == AccessMode.header }.flatMap { AccessMode(rawValue: $0.value) }
-            if let said { mode = said } else { mode = try await Self.ask(forwarder) }
+            let said: String = answer.headers.first { $0.name == AccessMode.header }?.value ?? ""
+            guard let known = AccessMode(rawValue: said) else {
+                throw .refused(.failed, "the server has not said its access mode")
+            }
+            mode = known
         } catch {
             // The wait begins again for each new token. Only an open cluster must then say its mode once more.
             if !Task.isCancelled || before.mode == .off { self.state.withLock { $0.isCurrent = false } }
@@ -76,13 +79,5 @@ public final class ServersAccessMode: Sendable {
         // Each new token cancels this request, and the change is reported only once.
         if mode != before.mode { await Task { await self.changed(mode) }.value }
         return (answer, mode != before.mode)
-    }
-
-    /// Older servers don't say their mode. The rights of a caller without a token show it.
-    private static func ask(_ forwarder: any RequestForwarder) async throws(ClusterError) -> AccessMode {
-        let answer = try await forwarder.forward(CallerQuestions.rights(of: "", since: 0), timeout: .seconds(3))
-        // The oldest have no access control at all.
-        if [.noAccessControl, .notFound].contains(FailureKind(status: answer.status)) { return .off }
-        return AccessMode(try CallerQuestions.caller(in: answer).rights.defaultPolicy)
     }
 }

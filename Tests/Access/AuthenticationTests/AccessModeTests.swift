@@ -14,13 +14,8 @@ struct AccessModeTests {
     private final class Link: FakeForwarder {
         /// Nil while no server can be reached.
         let mode: Mutex<AccessMode?>
-        /// An older server does not say its mode.
-        private let isOld: Bool
 
-        init(_ mode: AccessMode?, isOld: Bool = false) {
-            self.mode = Mutex(mode)
-            self.isOld = isOld
-        }
+        init(_ mode: AccessMode?) { self.mode = Mutex(mode) }
 
         func forward(_ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds) async throws(ClusterError)
             -> PeerHTTPResponse
@@ -32,8 +27,7 @@ struct AccessModeTests {
             var answer = PeerHTTPResponse()
             if request.target.hasPrefix("/v1/internal/acl/index") {
                 answer.status = 200
-                answer.headers = [PeerHeader("X-Consul-Index", "7")]
-                if !self.isOld { answer.headers.append(PeerHeader(AccessMode.header, mode.rawValue)) }
+                answer.headers = [PeerHeader("X-Consul-Index", "7"), PeerHeader(AccessMode.header, mode.rawValue)]
             } else if mode == .off || !request.target.hasPrefix("/v1/internal/acl/caller") {
                 answer.status = 401
             } else {
@@ -61,9 +55,9 @@ struct AccessModeTests {
             clock: { 0 })
     }
 
-    @Test("It takes each change of the servers' mode without a restart", arguments: [false, true])
-    func follows(isOld: Bool) async throws {
-        let link = Link(.off, isOld: isOld)
+    @Test("It takes each change of the servers' mode without a restart")
+    func follows() async throws {
+        let link = Link(.off)
         let callers = self.callers(link)
         let task = Task { await callers.follow() }
         defer { task.cancel() }
