@@ -311,6 +311,7 @@ public final class AgentLink: Sendable {
             request.signCertificate.name = self.settings.nodeName
             request.signCertificate.nodeID = self.nodeID.rawValue
             request.signCertificate.role = NodeRole.agent.rawValue
+            // Only servers of 0.6.0 read this.
             request.signCertificate.trustsSeveral = true
             let response = try await connections.pool.call(request, to: server, timeout: .seconds(5))
             if response.failureKind == .unavailable {

@@ -265,8 +265,8 @@ public struct CertificateAuthority: Sendable {
             let token = try JoinToken.parse(request.token, expecting: .agent, now: now)
             try token.verify(with: self.secret, expecting: .agent, now: now)
         }
-        // A joining agent expects the CA that this server shows, and an older agent trusts only the CA of its own certificate.
-        let getsNewCA = self.secret.step == .issuing && requester != nil && request.trustsSeveral
+        // A joining agent expects the CA that this server shows.
+        let getsNewCA = self.secret.step == .issuing && requester != nil
         let issuer = getsNewCA ? self.other ?? self.issuer : self.issuer
         var answer = PeerSignedCertificate()
         let certificate = try self.sign(

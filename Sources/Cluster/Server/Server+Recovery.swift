@@ -85,8 +85,7 @@ extension Server {
             "server-outdated", .warning, subjects: names,
             summary: "The cluster refuses \(Words.list(names)), whose log is from before \(newest).",
             remedy:
-                "The command makes such a server join as a new one. Correct the path if its data_dir is another. "
-                + "With version 0.3.0 or older, upgrade it first."
+                "The command makes such a server join as a new one. Correct the path if its data_dir is another."
                 + (self.authority.secret.hasOlderKeys ? key : ""),
             command: Words.command(
                 Words.rejoin(in: self.settings.dataDirectory), on: returned.map { Words.host(of: $0.address) }))

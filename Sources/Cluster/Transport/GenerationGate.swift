@@ -238,8 +238,7 @@ public final class GenerationGate: Sendable {
     }
 
     private static func advice(for server: String, _ newest: Generation) -> String {
-        "server \(server) is from before \(newest): there, run serai operator raft rejoin -data-dir DATA. "
-            + "A server of version 0.3.0 or older needs an upgrade first"
+        "server \(server) is from before \(newest): there, run serai operator raft rejoin -data-dir DATA"
     }
 }
 

@@ -21,11 +21,9 @@ import Units
         try secret.replacing().advanced().advanced().advanced()
     }
 
-    func agent(_ secret: ClusterSecret, key: NodeKey = .generate(), trustsSeveral: Bool = true) throws
-        -> NodeCredentials
-    {
+    func agent(_ secret: ClusterSecret, key: NodeKey = .generate()) throws -> NodeCredentials {
         var request = PeerSignCertificate()
-        (request.name, request.nodeID, request.role, request.trustsSeveral) = ("a", 7, "agent", trustsSeveral)
+        (request.name, request.nodeID, request.role) = ("a", 7, "agent")
         request.csrDer = Data(try key.certificateRequest(name: "a"))
         let identity = try NodeIdentity(clusterID: secret.clusterID, role: .agent, name: "a", nodeID: NodeID(7))
         return try NodeCredentials(CertificateAuthority(secret).answer(request, from: identity), key: key)
@@ -86,10 +84,6 @@ import Units
         }
         #expect(try self.states.map { try self.agent($0).trustStep } == [3, 4, 4, 5, 5, 6])
         #expect(try self.states.map { try CertificateAuthority($0).trustStep } == [3, 4, 4, 5, 5, 6])
-    }
-
-    @Test func aReleasedAgentGetsTheCAThatTheServersShow() throws {
-        #expect(try self.states.map { try self.agent($0, trustsSeveral: false).keyNumber } == [1, 1, 1, 1, 2, 2])
     }
 
     @Test func theOldCAAndOldTokensAreRefusedAtTheEnd() throws {

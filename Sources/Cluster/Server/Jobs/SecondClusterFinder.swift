@@ -66,13 +66,13 @@ extension Server {
     }
 
     var findingOfSecondCluster: Finding? {
-        let second: ClusterGate.SecondCluster? = self.clusters.secondClusters.first
-        // Versions up to 0.5.0 don't describe their cluster.
-        let servers: [Member] = second?.servers ?? self.life.withLock { $0.secondCluster }
-        if servers.isEmpty { return self.findingOfServerApart }
+        guard let second = self.clusters.secondClusters.first, !second.servers.isEmpty else {
+            return self.findingOfServerApart
+        }
+        let servers: [Member] = second.servers
         let isOriginal: Bool = servers.contains { self.generations.own?.replaces($0.id) == true }
         let origin: String =
-            switch (second?.isRelated ?? true, second?.isOlder ?? true) {
+            switch (second.isRelated, second.isOlder) {
             case (true, true): "This cluster is a restored or recovered copy of it."
             case (true, false): "It is a restored or recovered copy of this one."
             case (false, true): "It is older, and this one was founded without its data."
