@@ -56,7 +56,7 @@ public struct RecoveryPlan: Sendable {
     public var risks: [String] {
         var risks: [String] = []
         // A damaged log may lack acknowledged writes, and a non-voter does not count for a majority.
-        let whole = Set(([self.chosen] + self.others.filter { $0.damage == nil && $0.lastTerm != nil }).map(\.id))
+        let whole = Set(([self.chosen] + self.others.filter { $0.damage == nil }).map(\.id))
         for voters in self.chosen.quorums where risks.isEmpty {
             let present = voters.count(where: whole.contains)
             // An acknowledged write is on some majority. The survivors have all such writes if they intersect every majority.

@@ -14,8 +14,7 @@ public enum OperatorRequest: Codable, Sendable {
 
 public enum OperatorAnswer: Codable, Sendable {
     case situation(Situation, ticket: UInt64)
-    /// Older versions keep no copy of the log.
-    case recovered(kept: UInt64, copy: String?)
+    case recovered(kept: UInt64, copy: String)
     case putAside(path: String)
     case takeOver([TakenServer])
     case failed(String)

@@ -20,8 +20,7 @@ public struct Survivor: Codable, Sendable {
     /// The server's data directory, or the address at which it has answered.
     public var place: String
     public var cluster: String
-    /// Nil if the server has an older version, which does not say it.
-    public var lastTerm: UInt64?
+    public var lastTerm: UInt64
     public var lastIndex: UInt64
     /// What is wrong with its log; nil if nothing is.
     public var damage: String?
@@ -36,14 +35,14 @@ public struct Survivor: Codable, Sendable {
     public var configurationIndex: UInt64?
 
     public init(
-        id: NodeID, place: String, cluster: String, configuration: Configuration, lastTerm: Term?, lastIndex: LogIndex,
+        id: NodeID, place: String, cluster: String, configuration: Configuration, lastTerm: Term, lastIndex: LogIndex,
         damage: String?
     ) {
         self.id = id.rawValue
         self.name = configuration.member(id)?.name ?? id.uuid
         self.place = place
         self.cluster = cluster
-        self.lastTerm = lastTerm?.rawValue
+        self.lastTerm = lastTerm.rawValue
         self.lastIndex = lastIndex.rawValue
         self.damage = damage
         self.members = configuration.allMembers.map { Peer(id: $0.id.rawValue, name: $0.name, address: $0.address) }
@@ -53,8 +52,7 @@ public struct Survivor: Codable, Sendable {
     public init(_ status: PeerRaftStatus, id: NodeID, place: String, cluster: String) {
         self.init(
             id: id, place: place, cluster: cluster, configuration: status.configuration.configuration,
-            lastTerm: status.lastTerm == 0 && status.lastIndex > 0 ? nil : Term(status.lastTerm),
-            lastIndex: LogIndex(status.lastIndex),
+            lastTerm: Term(status.lastTerm), lastIndex: LogIndex(status.lastIndex),
             damage: status.quarantined ? "it has lost entries and has not caught up" : nil)
         (self.leader, self.configurationIndex) = (status.leader, status.configurationIndex)
     }
@@ -73,8 +71,7 @@ public struct Survivor: Codable, Sendable {
 
     /// Compares logs by Raft's election rule (Raft dissertation §3.6.1).
     public func isBehind(_ other: Survivor) -> Bool {
-        guard let term = self.lastTerm, let otherTerm = other.lastTerm else { return self.lastIndex < other.lastIndex }
-        return (term, self.lastIndex) < (otherTerm, other.lastIndex)
+        (self.lastTerm, self.lastIndex) < (other.lastTerm, other.lastIndex)
     }
 }
 

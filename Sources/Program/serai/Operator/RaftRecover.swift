@@ -183,8 +183,8 @@ struct RaftRecover: AsyncParsableCommand {
         throw CommandFailure(
             """
             Error! \(isNamed ? better.place : better.name) has a longer log: it ends with entry \(better.lastIndex) of term \
-            \(better.lastTerm?.description ?? "?"), and \(self.directory) ends with \(chosen.lastIndex) of term \
-            \(chosen.lastTerm ?? 0). \(advice), or accept the loss of the difference with -force.
+            \(better.lastTerm), and \(self.directory) ends with \(chosen.lastIndex) of term \
+            \(chosen.lastTerm). \(advice), or accept the loss of the difference with -force.
             """)
     }
 

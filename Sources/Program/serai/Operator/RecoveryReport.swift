@@ -7,7 +7,7 @@ struct RecoveryReport: Encodable {
     struct Server: Encodable {
         var Name: String
         var Place: String
-        var LastTerm: UInt64?
+        var LastTerm: UInt64
         var LastEntry: UInt64
         var State: String
     }
@@ -78,7 +78,7 @@ struct RecoveryReport: Encodable {
 
     var table: [[String]] {
         [["Server", "Directory", "Last term", "Last entry", "State"]]
-            + self.servers.map { [$0.Name, $0.Place, $0.LastTerm?.description ?? "?", "\($0.LastEntry)", $0.State] }
+            + self.servers.map { [$0.Name, $0.Place, "\($0.LastTerm)", "\($0.LastEntry)", $0.State] }
     }
 
     mutating func propose(_ command: String) {
@@ -95,7 +95,7 @@ struct RecoveryReport: Encodable {
         self.isChanged = true
         let directory = self.plan.chosen.place
         var steps: [String] = self.isRunning ? [] : ["Start this server, with its configuration as it is."]
-        let joining: [String] = self.plan.answering.map(\.name)
+        let joining = self.plan.answering.map(\.name)
         if !joining.isEmpty {
             steps.append("These servers join again by themselves: \(joining.joined(separator: ", ")).")
         }

@@ -5,6 +5,7 @@ import NIOPosix
 import NodeParts
 import Raft
 import RaftRecovery
+import Registry
 import Storage
 import Terminal
 import Transport
@@ -53,9 +54,9 @@ struct RemainingServer {
                 return (done.kept.rawValue, done.copy)
             }
             let answer = try await Self.ask(.recover(ticket: ticket, invited: invited), in: self.directory)
-            guard case .recovered(let kept, let copy?) = answer else { throw Self.failure(answer) }
+            guard case .recovered(let kept, let copy) = answer else { throw Self.failure(answer) }
             // A server in a container knows its data directory by another path.
-            return (kept, copy.split(separator: "/").last.map { "\(self.directory)/\($0)" } ?? copy)
+            return (kept, "\(self.directory)/\(copy.split(separator: "/").last ?? "")")
         }
     }
 
@@ -224,7 +225,8 @@ struct RemainingServer {
     {
         let pool: PeerPool = try PeerPool(
             security: try TransportSecurity(self.renewed(credentials)),
-            local: LocalPeer(featureLevel: NodeProtocol.featureLevel, generations: gate),
+            local: LocalPeer(
+                featureLevel: NodeProtocol.featureLevel, oldestLevel: Registry.baseLevel, generations: gate),
             group: MultiThreadedEventLoopGroup.singleton,
             logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
         defer { pool.shutdown() }
