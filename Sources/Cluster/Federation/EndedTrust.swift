@@ -50,9 +50,9 @@ extension DatacenterLinks {
         let answer: PeerHTTPResponse = try await FarCall(primary).forward(
             request, retry: .always, timeout: .seconds(30))
         let name: String = primary.link.name
+        // Older versions take the request for that of a client, and have no such route.
         guard answer.status == 200, let response: EndedTrust.Response = LinkJSON.value(answer.body) else {
-            return self.logger.warning(
-                "the primary has an older version: check its datacenters and roots", metadata: ["remote": "\(name)"])
+            throw .refused(.conflict, "nothing was accepted: upgrade the servers of \(name) to 0.6.0 or later first")
         }
         guard let root = response.roots.first else { return }
         let remedy: String = "run serai connect ca distrust -rotate in \(name)"

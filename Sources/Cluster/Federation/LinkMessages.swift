@@ -89,7 +89,8 @@ extension TransportError {
     /// The text with the address, which some errors lack.
     public func text(at address: String) -> String {
         switch self {
-        case .refused(_, _, .distrusted): "\(self) (a clock is wrong, or that server has an older version)"
+        case .refused(_, _, .distrusted):
+            "\(self) (a clock is wrong, or that server needs an upgrade to 0.6.0 or later)"
         case .unreachable, .refused: "\(self)"
         default: "\(address): \(self)"
         }

@@ -213,7 +213,7 @@ public final class CopyFollower: Sendable {
     }
 
     /// Has the primary delete the tokens that were revoked here.
-    /// - Returns: the number of those that stay. All do if the primary mirrors Consul, or has an older version.
+    /// - Returns: the number of those that stay. All do if the primary mirrors Consul.
     public func revokeAgain(at primary: String, over link: any PrimaryLink) async throws(ClusterError) -> Int {
         var left: ArraySlice<String> = ArraySlice(try await self.preview(of: primary, over: link).revoked ?? [])
         var request: CopyRequest = self.request(.point, base: nil)
