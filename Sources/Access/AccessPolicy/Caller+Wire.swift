@@ -1,7 +1,7 @@
 import FoundationEssentials
 import Units
 
-/// A caller as a server describes it to a client agent. New fields must be optional, because older servers don't send them.
+/// A caller as a server describes it to a client agent. New fields must be optional, because servers of 0.6.0 don't send them.
 private struct WireCaller: Codable {
     struct Part: Codable {
         var name: String

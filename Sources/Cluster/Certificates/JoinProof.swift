@@ -1,8 +1,7 @@
 import Cryptography
 import Units
 
-/// The JWT with which a client agent asks for its first certificate (`auto_config`). It travels in place of a join token,
-/// so older servers refuse it as a malformed one.
+/// The JWT with which a client agent asks for its first certificate (`auto_config`). It travels in place of a join token.
 public struct JoinJWT: Sendable, CustomStringConvertible {
     /// The datacenter in the agent's configuration.
     public let datacenter: String

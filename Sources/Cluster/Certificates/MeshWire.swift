@@ -7,8 +7,7 @@ public struct MeshSignRequest: Sendable, Codable {
     public var service: String
     /// A PKCS #10 request in DER.
     public var request: Data
-    /// Host names and addresses, if the certificate is for the agent's own listeners. `service` is "" then, which older
-    /// servers refuse.
+    /// Host names and addresses, if the certificate is for the agent's own listeners. `service` is "" then.
     public var listenerNames: [String]?
 
     public init(service: String, request: [UInt8], listenerNames: [String]? = nil) {

@@ -38,7 +38,7 @@ public struct AgentCensus: Sendable {
 
     /// - Parameters:
     ///   - newcomers: these stay stranded. An agent that was refused may pause for longer than its lease lasts.
-    ///   - server: empty for a learner or an older server. No agent moves from or to these.
+    ///   - server: empty for a learner. No agent moves from or to one.
     public mutating func note(
         _ names: [String], newcomers: Set<String> = [], at server: String, number: UInt64 = 0, now: Instant
     ) {

@@ -71,7 +71,7 @@ extension Server {
         return try? await NIOThreadPool.singleton.runIfActive { DiskSpace(of: directory)?.free }
     }
 
-    /// A restore that fills the disks would stay in the logs, and block all writes. Silent and older servers don't count.
+    /// A restore that fills the disks would stay in the logs, and block all writes. Silent servers don't count.
     func demandRoom(toRestore bytes: Int) async throws(ClusterError) {
         // The state is in the log, and then also in a snapshot.
         let needed = UInt64(2 * bytes)

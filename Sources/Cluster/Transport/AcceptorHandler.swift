@@ -308,7 +308,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         return !self.isClosed
     }
 
-    /// Only the connecting side can replace a connection without a gap. Older versions ignore the frame.
+    /// Only the connecting side can replace a connection without a gap.
     private func askToReconnect(_ context: ChannelHandlerContext) {
         if !exchange(&self.hasAskedToReconnect, with: true) {
             self.liveness.write(.reconnect(PeerReconnect()), to: context)

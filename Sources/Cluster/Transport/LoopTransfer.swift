@@ -9,7 +9,7 @@ import NIOPosix
 final class LoopTransfer: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
-    /// The server names. They grant nothing, and older servers ignore them.
+    /// The server names. They grant nothing.
     enum Kind: String {
         case clients = "clients.serai.invalid"
         case servers = "servers.serai.invalid"

@@ -23,7 +23,7 @@ public enum RefusalCode: UInt32, Sendable {
     case notJoined = 11
     /// Another process with the caller's id answers.
     case copy = 12
-    /// The caller was removed, and the server has a leader. It travels as `removed` with a flag, for older versions.
+    /// The caller was removed, and the server has a leader. It travels as `removed` with a flag, as 0.6.0 sends it.
     case outlived = 13
     /// The two nodes share the key, but differ in their cluster or their datacenter.
     case otherCluster = 14

@@ -32,8 +32,7 @@ public struct TransportSettings: Sendable, Equatable {
     public var callQueueBytes: ByteCount = .mebibytes(64)
     /// The largest number of calls from one peer that are answered at the same time. Further calls get status 429.
     public var inboundCallsMax: Int = 40_000
-    /// With this many calls, the cluster's connection takes only its own. An agent has 4,096 views, and older servers answer
-    /// 8,192 calls at a time.
+    /// With this many calls, the cluster's connection takes only its own. An agent has 4,096 views.
     public var sharedCallsMax: Int = 7000
     /// The connection for clients is closed when it has had no call for this long, or up to twice as long.
     public var unusedTimeout: Nanoseconds = .seconds(30)

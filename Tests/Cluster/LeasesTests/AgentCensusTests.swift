@@ -29,7 +29,7 @@ struct AgentCensusTests {
         #expect((moved[..<30] + moved[300...]).joined().allSatisfy { $0 == 0 })
     }
 
-    @Test func anAgentThatAnOlderServerReportsNeedsNoGrace() {
+    @Test func anAgentThatALearnerReportsNeedsNoGrace() {
         var census = AgentCensus()
         census.begin(with: ["n", "other"], at: self.at(0))
         census.note(["n"], at: "", now: self.at(1))

@@ -10,7 +10,7 @@ public struct TokenUses: Sendable, Equatable, Codable {
 
     /// The last time at which a use could not be recorded, in seconds since 1970.
     private var lastLoss: UInt64?
-    /// Versions up to 0.4.0 need this key, and tell of a loss only by it.
+    /// 0.6.0 needs this key. The files of versions up to 0.4.0 tell of a loss only by it.
     private var isFull: Bool = false
 
     /// The record follows the living tokens. This limit is for reports that name others faster than they are forgotten.

@@ -191,13 +191,13 @@ public nonisolated struct PeerHello: @unchecked Sendable {
     set {_uniqueStorage()._historyBeganNs = newValue}
   }
 
-  /// a RefusalCode for `refusal`; older versions send none
+  /// a RefusalCode for `refusal`
   public var refusalCode: UInt32 {
     get {_storage._refusalCode}
     set {_uniqueStorage()._refusalCode = newValue}
   }
 
-  /// absent for commands and older versions
+  /// absent for commands
   public var process: PeerProcess {
     get {_storage._process ?? PeerProcess()}
     set {_uniqueStorage()._process = newValue}
@@ -253,7 +253,7 @@ public nonisolated struct PeerHello: @unchecked Sendable {
   fileprivate var _storage = _StorageClass.defaultInstance
 }
 
-/// Tells clusters with the same key apart. Versions up to 0.5.0 send none.
+/// Tells clusters with the same key apart. A server without it is older than 0.6.0.
 public nonisolated struct PeerCluster: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -697,7 +697,7 @@ public nonisolated struct PeerAppendResponse: Sendable {
 
   public var quarantined: Bool = false
 
-  /// the sender still applies the log that its start has found; older servers are silent meanwhile
+  /// the sender still applies the log that its start has found
   public var replaying: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1160,7 +1160,7 @@ public nonisolated struct PeerAck: @unchecked Sendable {
   /// Clears the value of `coordinate`. Subsequent reads from it will return its default value.
   public mutating func clearCoordinate() {_uniqueStorage()._coordinate = nil}
 
-  /// To a lease: the server's state. Older servers leave these out.
+  /// To a lease: the server's state.
   public var history: UInt64 {
     get {_storage._history}
     set {_uniqueStorage()._history = newValue}
@@ -1837,7 +1837,7 @@ public nonisolated struct PeerRaftStatus: Sendable {
 
   public var lastTerm: UInt64 = 0
 
-  /// of the answering server's log; older servers leave them out
+  /// of the answering server's log
   public var quarantined: Bool = false
 
   /// as the leader has seen it; empty when it leads since a moment only
@@ -1944,7 +1944,7 @@ public nonisolated struct PeerStatusAnswer: @unchecked Sendable {
     set {_uniqueStorage()._fullDisk = newValue}
   }
 
-  /// its clock; older versions send none
+  /// its clock
   public var wallTimeNs: UInt64 {
     get {_storage._wallTimeNs}
     set {_uniqueStorage()._wallTimeNs = newValue}
@@ -2062,7 +2062,7 @@ public nonisolated struct PeerViewRequest: Sendable {
 
   public var waitMs: UInt32 = 0
 
-  /// instead of a topic, and never held. Older servers refuse it, as kind 0
+  /// instead of a topic, and never held
   public var compared: [PeerViewHash] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()

@@ -11,8 +11,7 @@ public struct TokenProof: Sendable, Hashable {
 
     /// The most proofs in one question.
     public static let mostInQuestion = 512
-    /// The most tokens that a wait for changes names. An agent knows fewer. Servers up to 0.4.0 answer a wait with more than
-    /// `mostInQuestion` after each change of any token.
+    /// The most tokens that a wait for changes names. An agent knows fewer.
     public static let mostInWait: Int = 10_000
 
     /// - Parameter secretHash: `TokenProof.hash(ofSecret:)`.

@@ -35,7 +35,7 @@ public enum CallerQuestions {
             body: TokenProof.bytes(proofs))
     }
 
-    /// The parameter which says that only the tokens in the body matter. Each line has an accessor. Older servers ignore both.
+    /// The parameter which says that only the tokens in the body matter. Each line has an accessor.
     public static let only: String = "only"
 
     /// Waits for a change of tokens, policies or roles.

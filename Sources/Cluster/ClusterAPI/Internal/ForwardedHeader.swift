@@ -22,7 +22,7 @@ public enum ForwardedHeader {
     /// out if the agent has it. An answer has it only if the request has this header, which may be empty.
     public static let body: String = "X-Serai-Body"
     /// In an answer with the status 413: the real status and the id of a body that the agent can fetch in parts. The other
-    /// headers are those of the real answer. An agent of an older version passes the refusal on.
+    /// headers are those of the real answer.
     /// In a request: the agent can fetch parts, so the server may also use them for a body that would fit.
     public static let parts: String = "X-Serai-Parts"
     /// In a request over a link: the node that the client has asked. It only tells callers apart.

@@ -23,8 +23,7 @@ public enum NodeReport: Sendable {
 
 extension RequestForwarder {
     /// Sends a report to the server of this client agent.
-    /// - Returns: false if it should be sent again later. A refusal is final: an older server does not know the route, and one
-    ///   that records nothing has no use for the report.
+    /// - Returns: false if it should be sent again later. A refusal is final: a server that records nothing has no use for it.
     public func send(_ report: NodeReport) async -> Bool {
         guard let answer = try? await self.forward(report.request, timeout: NodeReport.timeout) else { return false }
         return ![.unavailable, .tooMany].contains(FailureKind(status: answer.status))

@@ -78,7 +78,6 @@ struct OutputForwarder: RepeatedJob {
                 let response = await self.server.pool.ask(request, of: address, timeout: Self.reportTimeout),
                 case .outputs(let noted) = response.kind
             else {
-                // A server of an older version refuses these messages, and shows the outputs of the rows.
                 outbox.failed(sent, rest: Self.roundsAfterFailure)
                 return outbox
             }

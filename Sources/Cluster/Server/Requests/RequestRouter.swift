@@ -139,7 +139,6 @@ public struct RequestRouter<Ports: RouterPorts>: Sendable {
     ) {
         var request = PeerRequest()
         request.propose.envelope = envelope
-        // A leader of an older version ignores it.
         if let author { request.token = author.token }
         let timeout = deadline.since(self.ports.surroundings.now())
         self.ports.forward(request, to: member, timeout: timeout) { result in
