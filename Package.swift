@@ -64,7 +64,7 @@ let modules: [Module] = [
     Module(path: "Migration/ConsulRecords", imports: ["JSON", "MessagePack"], tested: false),
     Module(path: "Base/Pattern"),
     Module(path: "Base/Filter", imports: ["Pattern"]),
-    Module(path: "Base/HCL", imports: ["JSON"]),
+    Module(path: "Base/HCL", imports: ["JSON", "TextFiles"]),
     Module(path: "Base/Protocol", imports: ["Units"], products: [protobuf], tested: false, skipsAccessChecks: true),
     Module(path: "Mesh/EnvoyProtocol", products: [protobuf], tested: false, optimized: false),
     Module(path: "Network/DNSCodec", imports: ["Units"]),

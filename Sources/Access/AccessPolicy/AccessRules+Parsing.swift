@@ -34,6 +34,8 @@ public struct WrittenRules: Sendable {
         // In JSON, each of a partition, a namespace and a rule can take two lists and two objects.
         limits.depth = 16
         limits.refusesRepeats = true
+        // The label of a stored rule may have one. Anywhere else it makes an unknown key.
+        limits.refusesOddSpaces = false
         let document: HCLValue
         do throws(HCLError) {
             document = try HCLDocument.parse(Array(text.utf8), syntax: .hcl, file: "rules", limits: limits)

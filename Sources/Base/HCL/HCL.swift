@@ -19,6 +19,8 @@ public enum HCLDocument {
         /// True to refuse a document that sets the same field of an object twice. Otherwise the later one wins. Repeated
         /// blocks are a list in both cases, with this option also in JSON.
         public var refusesRepeats = false
+        /// False to take a no-break space and its like as a part of a name without quotes.
+        public var refusesOddSpaces: Bool = true
         public init() {}
     }
 

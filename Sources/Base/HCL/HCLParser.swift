@@ -1,13 +1,17 @@
+import TextFiles
+
 /// Parses HCL with recursive descent. Each step advances or fails, so the time is linear.
 struct HCLParser {
     var cursor: Cursor
     private let depth: Int
     private let refusesRepeats: Bool
+    private let refusesOddSpaces: Bool
 
     init(_ cursor: Cursor, _ limits: HCLDocument.Limits) {
         self.cursor = cursor
         self.depth = limits.depth
         self.refusesRepeats = limits.refusesRepeats
+        self.refusesOddSpaces = limits.refusesOddSpaces
     }
 
     mutating func document() throws(HCLError) -> HCLValue {
@@ -81,7 +85,11 @@ struct HCLParser {
         guard let byte = self.cursor.current else { throw self.cursor.error("the file ends", expected: "a key") }
         if byte == UInt8(ascii: "\"") { return (try self.quoted(), position) }
         guard isWordStart(byte) else { throw self.cursor.error(self.cursor.here, expected: "a key") }
-        return (self.word(), position)
+        let word: String = self.word()
+        if self.refusesOddSpaces, let space = word.unicodeScalars.lazy.compactMap(PlainText.oddSpace).first {
+            throw self.cursor.error("a \(space) outside of quotes", expected: "a plain space", at: position)
+        }
+        return (word, position)
     }
 
     mutating func word() -> String {

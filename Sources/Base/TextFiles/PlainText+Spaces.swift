@@ -1,7 +1,7 @@
 // Text that is copied from a web page, a chat or a word processor has spaces that nobody can tell from plain ones.
 extension PlainText {
     /// The name of a character that looks like a space, or like nothing. Nil for all others.
-    private static func oddSpace(_ scalar: Unicode.Scalar) -> String? {
+    public static func oddSpace(_ scalar: Unicode.Scalar) -> String? {
         switch scalar.value {
         case 0xA0, 0x2007, 0x202F: "no-break space"
         case 0x2000...0x200A, 0x205F, 0x3000: "typographic space"
@@ -25,7 +25,10 @@ extension PlainText {
 extension StringProtocol {
     /// The text without white space at both ends. Files with a token often end with a line break.
     public var trimmed: String {
-        guard let last = self.lastIndex(where: { !$0.isWhitespace }) else { return "" }
-        return String(self[...last].drop(while: \.isWhitespace))
+        func isSpace(_ character: Character) -> Bool {
+            character.isWhitespace || character.unicodeScalars.allSatisfy { PlainText.oddSpace($0) != nil }
+        }
+        guard let last = self.lastIndex(where: { !isSpace($0) }) else { return "" }
+        return String(self[...last].drop(while: isSpace))
     }
 }

@@ -100,7 +100,7 @@ def test_commands_read_every_form(cluster, folder, encoding):
     agent.serai("kv", "put", name, f"@{saved(rules)}")
     assert base64.b64decode(agent.get(f"/v1/kv/{name}")[0]["Value"]) == (folder / "saved").read_bytes()
 
-    token = save(folder / "token", f"{cluster.operator.secret}\u00a0\n", encoding)
+    token = save(folder / "token", f"{cluster.operator.secret}\u00a0\u200b\n", encoding)
     options = ["-ca-file", saved(agent.ca_file.read_text()), "-token-file", token]
     assert "server-1" in agent.serai("members", *options, token=Token()).stdout
     key = saved((cluster.folder / "keys/cluster.key").read_text())
@@ -119,6 +119,8 @@ def test_a_file_that_cant_be_read_is_refused_with_its_cause(cluster, folder):
     assert "not UTF-8 in line 2" in refusal("acl", "policy", "create", "-name", "a", "-rules", f"@{file}")
     save(file, 'key "a" { policy = "read\u00a0" }', "utf-8")
     assert "no-break space" in refusal("acl", "policy", "create", "-name", "a", "-rules", f"@{file}")
+    save(file, 'Kind = "proxy-defaults"\nName = "global"\nConfig {\n\u00a0 protocol = "http"\n}', "utf-8")
+    assert ":4:1: a no-break space" in refusal("config", "write", file)
     for encoding in ("utf-16", "utf-16-le"):
         assert "UTF-16" in refusal("members", "-token-file", save(file, "secret", encoding))
     assert "saved with CRLF" in refusal("audit", "verify", save(file, "{}\n", "utf-8"))
