@@ -28,10 +28,7 @@ enum FieldLine {
             throw .malformed("malformed MIME header line: " + quoted(line))
         }
         let name = line[..<colon].trimmed
-        guard name.allSatisfy({ $0.isTokenByte || $0 == 0x20 }) else {
-            throw .malformed("malformed MIME header line: " + quoted(line))
-        }
-        // Ignore a field without a name.
+        // Ignore a field without a name. Any other name will do, as in Consul's checks.
         if name.isEmpty { return }
         headers.add(name: text(name), value: text(line[(colon + 1)...].trimmed))
     }
@@ -60,7 +57,7 @@ enum BodyFraming: Equatable {
 
     /// A proxy may have merged several values into one field.
     private static func length(_ headers: HeaderFields) throws(WebError) -> Int? {
-        let fields = headers["Content-Length"]
+        let fields = headers["Content-Length"].filter { !$0.isEmpty }
         var length: Int?
         for field in fields {
             for part in field.utf8.split(separator: 0x2C, omittingEmptySubsequences: false) {

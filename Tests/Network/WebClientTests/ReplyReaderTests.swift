@@ -82,6 +82,7 @@ private let untidyReplies: [(reply: String, expected: String)] = [
         "HTTP/1.1 200 OK\nTransfer-Encoding: chunked\n\n8000000000000000\nfine",
         "200 OK||http chunk length too large"
     ),
+    ("HTTP/1.1 200 OK\nContent-Length: \nX(a)/b: c\nGrüße: c\n{\"status\": \"ok\"}\n\nfine", "200 OK|fine|closed"),
     ("", "||EOF"),
     ("HTTP/1.1 200 OK\r\nContent-", "||unexpected EOF"),
     (
