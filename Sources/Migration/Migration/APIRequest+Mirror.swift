@@ -10,6 +10,12 @@ extension APIRequest {
     func needsMirror(_ route: RelayedRoute) throws(APIError) -> Bool {
         let pattern: String = self.relayedRoute?.pattern.description ?? ""
         if route == .write, try self.flag("dry-run") == true || self.namesOtherEntry(pattern) { return true }
+        if pattern == "/v1/kv/*", self.method == .delete, self.isRedirectedToOtherKey {
+            throw APIError(
+                400,
+                "Consul owns the data until serai migrate finish, and would take this for another key: "
+                    + "leave out extra slashes and dots")
+        }
         // Only Serai's peerings count for a machine that has moved.
         if route == .discovery, !self.query["peer"].isEmpty { return true }
         let ignored: [String] = route == .write ? ["if-index"] : Self.ignored[pattern] ?? []
@@ -25,6 +31,15 @@ extension APIRequest {
         "/v1/catalog/node-services/*": ["node-meta"], "/v1/catalog/connect/*": ["tag"], "/v1/health/connect/*": ["tag"],
         "/v1/health/ingress/*": ["tag"], "/v1/acl/tokens": ["servicename"],
     ]
+
+    /// Consul redirects a path to its clean form: `a//b` to `a/b`, and `/` to all keys.
+    private var isRedirectedToOtherKey: Bool {
+        let name: ArraySlice<UInt8> = self.keyName
+        if name.isEmpty { return !self.rest.isEmpty }
+        let parts: [ArraySlice<UInt8>] = name.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+        return parts.dropLast().contains(where: \.isEmpty)
+            || parts.contains { $0.elementsEqual(".".utf8) || $0.elementsEqual("..".utf8) }
+    }
 
     /// True for a kind with a single entry, and another name than that one's. The handler refuses it.
     private func namesOtherEntry(_ pattern: String) -> Bool {

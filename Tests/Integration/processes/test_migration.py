@@ -123,6 +123,7 @@ def test_consul_gets_no_request_that_it_would_take_in_a_wider_sense(cluster, con
     shared = old.ask("/v1/config/proxy-defaults/global").text
     for method, path, body in [
         ("DELETE", "/v1/kv/app/?recurse&filter=Key==other", None),
+        *(("DELETE", f"/v1/kv/{name}", None) for name in ("/?recurse", "app//?recurse", "/app/wide?exact", "x/../app")),
         ("GET", "/v1/session/list?filter=Name==none", None),
         ("GET", "/v1/catalog/services?consistent&filter=ServiceName==none", None),
         ("PUT", "/v1/config", {"Kind": "proxy-defaults", "Name": "web"}),

@@ -242,7 +242,7 @@ extension APIRequest {
     /// themselves, also `//a`, `%2Fa` and `/a?exact`.
     ///
     /// Consul redirects `a//b/` to `a/b/`. If they were one name, a deletion of `a/$EMPTY/b/` would reach another tree.
-    var keyName: ArraySlice<UInt8> {
+    public var keyName: ArraySlice<UInt8> {
         let (name, slash): (ArraySlice<UInt8>, UInt8) = (self.rest, UInt8(ascii: "/"))
         guard name.first == slash, name.dropFirst().first != slash, !self.query.has("exact"),
             let route = self.target.utf8.firstRange(of: "/v1/kv/".utf8),
