@@ -115,11 +115,13 @@ public struct WatchDefinition: Sendable, Equatable {
         var query: [(String, String?)] = []
         let path: String
         switch self.kind {
-        case .key:
-            path = "/v1/kv/" + PercentEncoding.of(self.key, keeping: "/")
-        case .keyprefix:
-            path = "/v1/kv/" + PercentEncoding.of(self.prefix, keeping: "/")
-            query.append(("recurse", nil))
+        case .key, .keyprefix:
+            let name: String = self.kind == .key ? self.key : self.prefix
+            // As in the `kv` commands, `/a` means the key `a`, and `//a` the key `/a`.
+            let isExact: Bool = name.utf8.starts(with: "//".utf8)
+            path = "/v1/kv/" + PercentEncoding.of(name, keeping: "/").dropFirst(isExact ? 1 : 0)
+            if self.kind == .keyprefix { query.append(("recurse", nil)) }
+            if isExact { query.append(("exact", nil)) }
         case .services:
             path = "/v1/catalog/services"
         case .nodes:

@@ -155,6 +155,12 @@ def test_a_careless_path_finds_its_key_and_a_stored_key_stays_readable(cluster, 
     assert node.ask("/v1/kv/shop//size?raw", token=shop).text == "exact"
     watched = json.loads(node.serai("watch", "-type=keyprefix", "-prefix=/shop/col", token=shop).stdout)
     assert [row["Key"] for row in watched] == ["shop/colour"]
+    node.put("/v1/kv//odd/one?exact", "slash")
+    assert json.loads(node.serai("watch", "-type=key", "-key=//odd/one").stdout)["Key"] == "/odd/one"
+    assert json.loads(node.serai("watch", "-type=keyprefix", "-prefix=//odd/").stdout)[0]["Key"] == "/odd/one"
+    node.delete("/v1/kv//odd/one?exact=false")
+    assert node.serai("kv", "get", "//odd/one").stdout.strip() == "slash"
+    node.delete("/v1/kv//odd/one?exact")
     path = f"/v1/kv//shop/later/{node}?raw"
     with concurrent.futures.ThreadPoolExecutor() as pool:
         answer = pool.submit(node.ask, f"{path}&index={node.ask(path, token=shop).index}", token=shop)

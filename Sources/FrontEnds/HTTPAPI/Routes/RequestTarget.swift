@@ -74,9 +74,8 @@ public struct Query: Sendable {
         }
         // Consul ignores the values of these. But a client that writes `false` means a single key.
         if self.parameters.contains(where: Self.isFalseFlag) {
-            let names: [String] = self.parameters.filter(Self.isFalseFlag).map(\.name)
-            let (isRecurse, isKeys): (Bool, Bool) = (names.contains("recurse"), names.contains("keys"))
-            self.parameters.removeAll { isRecurse && $0.name == "recurse" || isKeys && $0.name == "keys" }
+            let names: Set<String> = Set(self.parameters.filter(Self.isFalseFlag).map(\.name))
+            self.parameters.removeAll { names.contains($0.name) }
             self.hadFalseFlag = true
         }
         // Consul takes this spelling too. Without it, a deletion for another datacenter would hit this one.
@@ -93,7 +92,7 @@ public struct Query: Sendable {
     }
 
     private static func isFalseFlag(_ parameter: Parameter) -> Bool {
-        (parameter.name == "recurse" || parameter.name == "keys")
+        (parameter.name == "recurse" || parameter.name == "keys" || parameter.name == "exact")
             && ["0", "f", "false", "no", "off"].contains(parameter.value.asciiLowercased)
     }
 

@@ -15,12 +15,15 @@ struct KVCommand: AsyncParsableCommand {
 
 enum KVPath {
     /// Drops one leading slash, as Consul's command does: `/a` means the key `a`. To access the key `/a`, write `//a`.
-    static func of(_ key: String) -> String {
-        "/v1/kv/" + PercentEncoding.of(key.hasPrefix("/") ? key.dropFirst() : key[...], keeping: "/")
-    }
+    static func of(_ key: String) -> String { "/v1/kv/" + PercentEncoding.of(self.name(of: key), keeping: "/") }
+
+    /// Works on bytes, because a combining mark would make one character with the slash.
+    static func name(of key: String) -> String { String(decoding: key.utf8.trimmingPrefix("/".utf8), as: UTF8.self) }
 
     /// The parameter that keeps the name `//a` from leading to the key `a`.
-    static func exactness(of key: String) -> [(String, String?)] { key.hasPrefix("//") ? [("exact", nil)] : [] }
+    static func exactness(of key: String) -> [(String, String?)] {
+        key.utf8.starts(with: "//".utf8) ? [("exact", nil)] : []
+    }
 
     static func one(_ arguments: [String], what: String, emptyAllowed: Bool) throws -> String {
         if arguments.count > 1 {
@@ -144,7 +147,7 @@ struct KVPut: AsyncParsableCommand {
         if self.arguments.count > 2 {
             throw CommandFailure("Error! Too many arguments (expected 1 or 2, got \(self.arguments.count))")
         }
-        if key.hasPrefix("/"), !key.hasPrefix("//") {
+        if key.utf8.starts(with: "/".utf8), KVPath.exactness(of: key).isEmpty {
             throw CommandFailure(
                 "Error! Failed writing data: Invalid key. Key must not begin with a '/': \(key) (//key writes /key)")
         }
@@ -226,7 +229,7 @@ struct KVDelete: AsyncParsableCommand {
     /// Nil if the server does not tell.
     private func wayBack(from index: String?) async -> String? {
         guard let index, UInt64(index) != nil else { return nil }
-        let prefix: String = .init((self.arguments.first ?? "").trimmingPrefix("/"))
+        let prefix: String = KVPath.name(of: self.arguments.first ?? "")
         let query: [(String, String?)] = [("of", "key:\(prefix)*"), ("modify-index", index), ("limit", "1")]
         guard let reply = try? await self.api.client().send(.GET, HistoryOptions.path, query: query),
             reply.status == 200,
@@ -284,10 +287,11 @@ struct KVImport: AsyncParsableCommand {
         let items: [ExportedKey] = try ExportedKey.all(in: try KVPath.data(argument, isText: true, atMost: 2 << 30))
         let client = try self.api.client()
         for item in items {
-            let key = self.prefix.isEmpty ? item.key : self.prefix + (self.prefix.hasSuffix("/") ? "" : "/") + item.key
+            let joined: String = self.prefix + (self.prefix.hasSuffix("/") ? "" : "/") + item.key
+            let key: String = self.prefix.isEmpty ? item.key : KVPath.name(of: joined)
             try await Self.waitingForRoom {
                 try await client.send(
-                    .PUT, KVPath.of(self.prefix.isEmpty ? "/" + key : key),
+                    .PUT, KVPath.of("/" + key),
                     query: [("flags", "\(item.flags)"), ("exact", nil)], body: item.value)
             }.demandSuccess(failing: "Error! Failed writing data for key \(key)")
             self.api.showStep("Imported: \(key)")

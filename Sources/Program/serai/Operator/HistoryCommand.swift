@@ -29,7 +29,7 @@ struct KVHistory: AsyncParsableCommand {
 
     func run() async throws {
         let written: String = try KVPath.one(self.arguments, what: "KEY", emptyAllowed: false)
-        let key: String = written.hasPrefix("/") ? String(written.dropFirst()) : written
+        let key: String = KVPath.name(of: written)
         if key.isEmpty, !self.recurse { throw CommandFailure("Error! Missing KEY argument") }
         try await self.options.run([self.recurse ? ("of", "key:\(key)*") : ("key", key)], self.api)
     }
