@@ -106,7 +106,7 @@ enum DatacenterHandlers {
         if revived == 0 { return response }
         return response.warning(
             "\(revived) of the revoked tokens work again: delete them. The primary keeps its last management token, "
-                + "and deletes none if it has an older version or mirrors Consul"
+                + "and deletes none if it mirrors Consul"
         )
     }
 
