@@ -78,7 +78,12 @@ struct InboundListener: Sendable {
             // Nothing listens there, and Linux has connected the socket to itself.
             if application.localAddress == application.remoteAddress { throw ChannelError.eof }
             guard channel.isActive else { throw ChannelError.ioOnClosedChannel }
-            greeting.whenSuccess { ProxyState.join(channel, application) }
+            let end: RelayEnd = try application.pipeline.syncOperations.handler(type: RelayEnd.self)
+            greeting.assumeIsolated().whenSuccess {
+                guard (try? end.join(channel)) == nil else { return }
+                channel.close(promise: nil)
+                application.close(promise: nil)
+            }
         }.flatMapErrorThrowing { error in
             self.state.logger.debug(
                 "could not connect to the service", metadata: ["address": "\(address)", "reason": "\(error)"])

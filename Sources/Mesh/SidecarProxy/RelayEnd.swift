@@ -52,6 +52,15 @@ final class RelayEnd: ChannelDuplexHandler {
         second.begin(first)
     }
 
+    /// Connects an end that has waited for a caller. If it has closed meanwhile, the caller still gets what it has received.
+    func join(_ caller: any Channel) throws {
+        if case .alone = self.phase, let own = self.context?.channel { return try Self.join(caller, own) }
+        let other: RelayEnd = try caller.pipeline.syncOperations.handler(type: RelayEnd.self)
+        for piece in self.held { other.send(piece) }
+        other.context?.flush()
+        other.end(.all)
+    }
+
     private func begin(_ other: RelayEnd) {
         let held = self.held
         self.held = []
@@ -158,7 +167,6 @@ final class RelayEnd: ChannelDuplexHandler {
     private func leave(_ error: any Error) {
         let phase = self.phase
         self.phase = .over
-        self.held = []
         switch phase {
         case .greeting(let promise): promise.fail(error)
         case .joined(let other):

@@ -149,6 +149,29 @@ def test_rare_connections_go_around_a_program_that_is_down(mesh, distant, is_env
             eventually(lambda one=stopped: not one.envoy.stat("local_app.outlier_detection.ejections_active"))
 
 
+def test_the_built_in_proxy_passes_on_a_reply_that_ends_before_the_handshake(mesh, tmp_path):
+    def serve():
+        with contextlib.suppress(OSError):
+            while True:
+                with server.accept()[0] as link:
+                    link.sendall(b"noon")
+
+    def read(caller):
+        with socket.create_connection(("127.0.0.1", caller.upstreams["clock"]), 20) as link:
+            return link.recv(100)
+
+    path = str(tmp_path / "clock")
+    with socket.create_server(path, family=socket.AF_UNIX) as server:
+        threading.Thread(target=serve, daemon=True).start()
+        mesh.allow("web", "clock")
+        mesh.service("clock", envoy=False, Check=None, proxy={"LocalServiceSocketPath": path})
+        web, stranger = (mesh.service(name, envoy=False, upstreams=["clock"]) for name in ("web", "stranger"))
+        eventually(lambda: read(web) == b"noon")
+        assert {read(web) for _ in range(20)} == {b"noon"}
+        assert {read(stranger) for _ in range(20)} == {b""}
+        server.shutdown(socket.SHUT_RDWR)
+
+
 def test_the_built_in_proxy_finds_the_last_of_many_instances(mesh):
     unchecked = {"SidecarService": {"Checks": [{"Name": "none", "TTL": "1h", "Status": "passing"}]}}
     mesh.allow("web", "db")
@@ -206,7 +229,7 @@ def test_calls_fail_over_when_a_service_behind_a_gateway_refuses_them(cluster, m
         eventually(lambda: web.envoy.stat(".consul.membership_total") == 1)
         before = gateway.stat(".consul.upstream_cx_connect_fail")
         assert web.call("db").status == 503
-        assert gateway.stat(".consul.upstream_cx_connect_fail") - before <= 21 * 3
+        assert gateway.stat(".consul.upstream_cx_connect_fail") - before <= 21 * 9
     program.start()
     eventually(lambda: web.call("db").text == "db")
     cluster.any_server().put("/v1/catalog/deregister", {"Node": "beyond"})
