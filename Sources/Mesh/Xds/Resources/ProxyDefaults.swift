@@ -30,8 +30,9 @@ enum ProxyDefaults {
     static let retries: UInt32 = 20
     /// The same for a route that repeats processed requests too, and names no number.
     static let retriesOfResponses: UInt32 = 2
-    /// The same for a terminating gateway whose callers repeat the request too. Their attempts multiply.
-    static let innerRetries: UInt32 = 2
+    /// The same for a terminating gateway whose callers repeat the request too. Their attempts multiply. A caller that only
+    /// passes bytes repeats nothing, and still reaches the last of nine instances, or the fourth zone.
+    static let innerRetries: UInt32 = 8
     /// How often Envoy picks again if a retry gets an instance that was already tried. By default it picks only once,
     /// and because of the weights it may get the same instance many times in a row.
     static let draws: Int64 = 32
