@@ -71,7 +71,7 @@ public struct Gate: Sendable {
             if (try? await self.follow(node, { $0.record(node, with: proof, at: $1) })) == true { return }
         }
         self.logger.warning(
-            "serai cluster list-tokens will not show a join: a server is missing, or too old to store it",
+            "serai cluster list-tokens will not show a join: it could not be stored",
             metadata: ["name": "\(node.name)"])
     }
 

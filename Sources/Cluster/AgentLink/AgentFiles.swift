@@ -148,7 +148,6 @@ struct AgentFiles: Sendable {
         return (lines.filter { (try? PeerAddress($0)) != nil }, lines.compactMap { NodeID(uuid: $0) })
     }
 
-    /// Older versions skip the lines with ids, because they are no addresses.
     static func save(servers: [String], shutOut: [NodeID], in directory: String) throws(StorageError) {
         let text: String = (servers + shutOut.map(\.uuid)).joined(separator: "\n") + "\n"
         try self.replace("\(directory)/\(self.serversFile)", by: text, PosixFileSystem())

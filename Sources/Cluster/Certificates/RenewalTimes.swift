@@ -21,7 +21,7 @@ public struct RenewalTimes: Sendable {
     /// Returns true once a minute after half of the certificate's life, and while the certificate is not valid yet.
     ///
     /// In between, it returns true while the certificate lacks some of the `names`, with growing pauses. Servers don't grant a
-    /// name while another node has it, and versions up to 0.2.0 grant none. A name that is no longer wanted counts, too.
+    /// name while another node has it. A name that is no longer wanted counts, too.
     public mutating func attemptIsDue(
         _ credentials: NodeCredentials, names: ServedNames = .none, now: UnixSeconds
     ) -> Bool {

@@ -167,7 +167,7 @@ public struct PeeringRecord: Codable, Sendable, Equatable {
     /// The backup's tokens and roots may have been replaced since.
     public mutating func resume() throws(ClusterError) {
         guard self.isClosed else { return }
-        // A peer of 0.5.0 or older reports a deletion while it is empty before its restore. The other side was told by the peer.
+        // The dialing side may have stored a false deletion, which an empty peer of 0.5.0 or older had reported.
         if self.isEnded, !self.dials { throw .refused(.conflict, "\(Self.repair): the peer has deleted the peering") }
         guard self.link != nil else { throw .refused(.conflict, "\(Self.repair): the peering was never established") }
         (self.isClosed, self.isEnded, self.unused, self.trustDomain, self.roots) = (false, false, nil, "", [])

@@ -16,7 +16,7 @@ extension AuthMethodSettings {
         return settings
     }
 
-    /// Names the secrets that are stored as they are. They can't be sealed: servers of earlier versions use these fields, too.
+    /// Names the secrets that are stored as they are. They can't be sealed: servers of 0.6.0 use these fields, too.
     var warnings: [String] {
         let redacted = self.withRedactedURLs
         let fields: [(name: String, hasSecret: Bool)] = [

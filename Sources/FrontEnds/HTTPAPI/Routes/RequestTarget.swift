@@ -54,7 +54,7 @@ public struct Query: Sendable {
     }
 
     public private(set) var parameters: [Parameter] = []
-    /// True if the query had `recurse=false` or `keys=false`, which `parameters` lacks.
+    /// True if the query had `recurse=false`, `keys=false` or `exact=false`, which `parameters` lacks.
     private(set) var hadFalseFlag: Bool = false
 
     public init() {}

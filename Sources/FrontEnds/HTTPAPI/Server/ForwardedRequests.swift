@@ -131,8 +131,7 @@ extension HTTPAPI {
             response.body, then: response.stream, response.reservation, as: id, for: request.received.agent)
         var notice: APIResponse = response
         (notice.status, notice.stream) = (413, nil)
-        notice.body = ByteBuffer(
-            string: "the response is too large for a client agent of this version: send the request to a server")
+        notice.body = ByteBuffer(string: "the response is too large for one message: fetch it in parts")
         notice.headers.removeAll { $0.name == ForwardedHeader.body }
         return self.encode(fitting: notice.with(ForwardedHeader.parts, "\(response.status) \(id)"))
     }

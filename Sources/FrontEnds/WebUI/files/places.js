@@ -31,7 +31,7 @@ export function read(pathname, hash = '') {
   while (/^[_~]/.test(parts[0] ?? '')) parts = parts.slice(1)
   const [place = home, page = 'now', name, ...rest] = parts
   if (page === 'services' && name !== undefined) {
-    // …/services/NAME/instances/NODE/ID, and …/services/NAME/NODE/ID in older versions.
+    // …/services/NAME/instances/NODE/ID, and …/services/NAME/NODE/ID in older versions of Consul.
     const instance = rest[0] === 'instances' ? rest.slice(1) : rest
     if (instance.length > 1) return { page: 'service', name, section: 'instance', instance: { node: instance[0], id: instance[1] }, datacenter: place }
     return { page: 'service', name, section: rest[0], datacenter: place }

@@ -36,7 +36,7 @@ public struct NodeCertificates: Sendable {
     ) async throws(ClusterError) -> MeshSignAnswer {
         if let names = wanted.listenerNames { return try await self.signListener(wanted, names, by: authority) }
         let service = wanted.service
-        // Older servers don't encode the name. Whoever parses their URI would read "vault?" or "vaul%74" as "vault".
+        // Whoever decodes the URI before parsing it would read "vault?" or "vaul%74" as "vault".
         if self.callers.isEnabled, service.utf8.contains(where: { $0 < 0x20 || "/?#%".utf8.contains($0) }) {
             throw Self.invalidName(service)
         }
