@@ -170,7 +170,9 @@ public struct APIOptions: ParsableArguments, Sendable {
             return environment["HTTP_TOKEN"]
         }
         do throws(FileFailure) {
-            return try UserFiles.text(path).trimmed
+            // A token that was copied from a web page may bring a zero-width space.
+            let text: String = try UserFiles.text(path)
+            return String(text.unicodeScalars.filter { !$0.properties.isDefaultIgnorableCodePoint }).trimmed
         } catch {
             throw CommandFailure("Error connecting to agent: Error loading token file: \(error.text)")
         }
