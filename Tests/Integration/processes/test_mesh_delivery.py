@@ -8,6 +8,7 @@ import http.server
 import random
 import socket
 import ssl
+import tempfile
 import threading
 import time
 
@@ -149,7 +150,7 @@ def test_rare_connections_go_around_a_program_that_is_down(mesh, distant, is_env
             eventually(lambda one=stopped: not one.envoy.stat("local_app.outlier_detection.ejections_active"))
 
 
-def test_the_built_in_proxy_passes_on_a_reply_that_ends_before_the_handshake(mesh, tmp_path):
+def test_the_built_in_proxy_passes_on_a_reply_that_ends_before_the_handshake(mesh):
     def serve():
         with contextlib.suppress(OSError):
             while True:
@@ -157,16 +158,20 @@ def test_the_built_in_proxy_passes_on_a_reply_that_ends_before_the_handshake(mes
                     link.sendall(b"noon")
 
     def read(caller):
-        with socket.create_connection(("127.0.0.1", caller.upstreams["clock"]), 20) as link:
+        address = "127.0.0.1", caller.upstreams["clock"]
+        with contextlib.suppress(ConnectionRefusedError), socket.create_connection(address, 20) as link:
             return link.recv(100)
 
-    path = str(tmp_path / "clock")
-    with socket.create_server(path, family=socket.AF_UNIX) as server:
+    # The path of a socket has at most 107 bytes.
+    with (
+        tempfile.TemporaryDirectory(dir="/tmp") as short,
+        socket.create_server(path := f"{short}/clock", family=socket.AF_UNIX) as server,
+    ):
         threading.Thread(target=serve, daemon=True).start()
         mesh.allow("web", "clock")
         mesh.service("clock", envoy=False, Check=None, proxy={"LocalServiceSocketPath": path})
         web, stranger = (mesh.service(name, envoy=False, upstreams=["clock"]) for name in ("web", "stranger"))
-        eventually(lambda: read(web) == b"noon")
+        eventually(lambda: (read(web), read(stranger)) == (b"noon", b""))
         assert {read(web) for _ in range(20)} == {b"noon"}
         assert {read(stranger) for _ in range(20)} == {b""}
         server.shutdown(socket.SHUT_RDWR)

@@ -37,6 +37,7 @@ import Testing
     @Test(arguments: Trouble.Kind.allCases.filter { $0 != .unknown && $0 != .serverSilent })
     func eachKindOfTroubleIsOneFindingForAllNodes(_ kind: Trouble.Kind) {
         var ward = Ward()
+        ward.catalog { $0.permissive = ["x"] }
         ward.examination("s1") { for node in ["a1", "a2"] { $0.troubles[node] = [Trouble(kind, "x", "a detail")] } }
         let findings = ward.report.findings
         #expect(findings.map(\.subjects) == [["a1", "a2"]])
