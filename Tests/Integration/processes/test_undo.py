@@ -179,6 +179,8 @@ def test_a_doubtful_choice_is_refused(cluster, query):
 
 def test_erased_values_are_gone_from_each_server(cluster):
     agent = cluster.agent()
+    # The journal lists only the first 100 changes of a second, and an earlier test may have used them.
+    time.sleep(1.1)
     write_tree(agent, {"leak/password": (b"hunter2", 0), "leak/host": (b"db", 0)})
     agent.put("/v1/config", {"Kind": "service-defaults", "Name": "leak", "Meta": {"password": "hunter2"}})
     agent.delete("/v1/kv/leak/?recurse")
