@@ -91,6 +91,8 @@ class Upgrade(faults.RollingRestart):
             self.run.note_end(node)
             node.binary = self.run.options.binary
             node.start()
+        if self.run.scenario.mesh:
+            self.run.sidecars.follow_upgrade()
 
 
 class Repeated(faults.Fault):

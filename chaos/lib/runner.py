@@ -635,6 +635,9 @@ class Run:
         self.break_things()
         self.phase = "heals"
         self.heal()
+        for guest in self.guests:
+            if isinstance(guest, sidecars.Sidecars):
+                guest.follow_upgrade()
         if self.datacenters:
             self.datacenters.heal()
         if self.peers:

@@ -110,7 +110,7 @@ class Sidecars:
     def start_sidecar(self, node: Any, service: str) -> None:
         """It runs in the network of the node."""
         agent, token = production.api(node), self.tokens.get(service, Token())
-        admin = 19000 + len(self.processes)
+        admin = 19000 + [*self.processes, service].index(service)
         words = ["connect", "envoy" if self.envoy else "proxy", f"-sidecar-for={service}"]
         if self.envoy:
             words += [f"-envoy-binary={self.envoy}", f"-admin-bind=127.0.0.1:{admin}", "--", "--concurrency", "1"]
@@ -119,6 +119,14 @@ class Sidecars:
         self.processes[service] = process
         if self.envoy:
             self.run.network.socket_of(node.name, Envoy(agent, f"{service}-sidecar-proxy", process, admin).wait)
+
+    def follow_upgrade(self) -> None:
+        """The upgrade guide's last step: Envoys that the released version has started get a new bootstrap."""
+        for service in list(self.processes) if self.envoy and self.run.scenario.previous else []:
+            node = self.near if service in SERVICES else self.far
+            self.processes[service].stop()
+            self.wait_for(node)
+            self.start_sidecar(node, service)
 
     def spawn(self, work: Callable[..., None], *words: str) -> None:
         self.threads.append(threading.Thread(target=work, args=words, daemon=True))
