@@ -120,11 +120,20 @@ class Sidecars:
         if self.envoy:
             self.run.network.socket_of(node.name, Envoy(agent, f"{service}-sidecar-proxy", process, admin).wait)
 
+    def stop_sidecar(self, service: str) -> None:
+        process = self.processes[service]
+        if not process.is_running:
+            self.run.complain(f"the sidecar of {service} had ended by itself, with status {process.child.returncode}")
+            return
+        process.stop()
+        if process.child.returncode == -signal.SIGKILL:
+            self.run.complain(f"the sidecar of {service} did not stop after SIGTERM")
+
     def follow_upgrade(self) -> None:
         """The upgrade guide's last step: Envoys that the released version has started get a new bootstrap."""
         for service in list(self.processes) if self.envoy and self.run.scenario.previous else []:
             node = self.near if service in SERVICES else self.far
-            self.processes[service].stop()
+            self.stop_sidecar(service)
             self.wait_for(node)
             self.start_sidecar(node, service)
 
@@ -244,14 +253,8 @@ class Sidecars:
 
     def end(self) -> None:
         self.over.set()
-        for service, process in self.processes.items():
-            if not process.is_running:
-                status = process.child.returncode
-                self.run.complain(f"the sidecar of {service} had ended by itself, with status {status}")
-                continue
-            process.stop()
-            if process.child.returncode == -signal.SIGKILL:
-                self.run.complain(f"the sidecar of {service} did not stop after SIGTERM")
+        for service in self.processes:
+            self.stop_sidecar(service)
         if self.run.is_production:
             self.find_refusals()
 
