@@ -50,19 +50,21 @@ extension ExternalService {
         var seen: Set<String> = []
         let named = gateway.links.filter { !$0.isWildcard }.map { ($0.service.asciiLowercased, $0) }
         let rest = gateway.links.first(where: \.isWildcard).map { link in others.map { ($0, link) } } ?? []
+        let failing: Set<String> = registry.servicesBeforeFailover
         return (named + rest)
             .filter { seen.insert($0.0).inserted && facts.permitted?.contains($0.0) != false }
-            .flatMap { service, link in Self.all(of: service, link, registry, facts) }
+            .flatMap { service, link in
+                Self.all(of: service, link, hasFailover: failing.contains(service), registry, facts)
+            }
     }
 
     private static func all(
-        of service: String, _ link: TerminatingGateway.Link, _ registry: Registry, _ facts: MeshFacts
+        of service: String, _ link: TerminatingGateway.Link, hasFailover: Bool, _ registry: Registry, _ facts: MeshFacts
     ) -> [ExternalService] {
         let settings = registry.serviceSettings(service).value
         let identity = facts.identity(service)
         let rules = registry.rules(toward: service, fallback: facts.fallback).value
         let prefersNearby: Bool = registry.prefersNearby(service)
-        let hasFailover: Bool = registry.hasFailover(service)
         func way(_ name: String, _ group: InstanceGroup, _ addresses: [String]?) -> ExternalService {
             var target = MeshCluster.Target(identity, filter: group.filter, takesOnlyPassing: group.takesOnlyPassing)
             (target.isOutside, target.prefersNearby) = (true, prefersNearby)

@@ -54,6 +54,10 @@ public struct MeshCluster: Sendable, Equatable {
     public var targets: [Target]
     /// The share of all endpoints that may be ejected, if the cluster has failover targets. Nil for the default.
     var ejectedPercent: UInt32?
+    /// The server names that some endpoints need instead of `serverName`.
+    var otherNames: [String] = []
+    /// By priority. Empty unless they must be a part of the cluster: see `NamedEndpoints.repeatsGateways`.
+    var endpoints: [[MeshInstance]] = []
     /// True if a prepared query chooses the endpoints.
     var isOfQuery: Bool = false
 

@@ -29,6 +29,7 @@ UPSTREAMS = [
     {"DestinationName": "panel", "DestinationPort": "admin", "Datacenter": "dc2"},
     "blue-db",
     "store",
+    "shelf",
 ]
 MAINTENANCE = GUIDE.block("serai maint").code.split()[1:]
 
@@ -60,6 +61,7 @@ class World:
         self.write_entries()
         self.gateways = [list(start_gateways(mesh)) for mesh in meshes]
         self.stores = [start_store(mesh) for mesh in meshes]
+        self.shelves = [mesh.service("shelf", id=f"shelf-{mesh.cluster.name}", Check=None) for mesh in meshes[1:]]
         self.start_far_services()
         token = self.home.cluster.token(services=["web"], Local=True)
         self.webs = {}
@@ -78,14 +80,15 @@ class World:
     def write_entries(self):
         blue = {"Service": "db", "ServiceSubset": "blue", "Datacenter": "dc2"}
         self.home.write(
-            *({"Kind": "service-defaults", "Name": name, "Protocol": "http"} for name in ("api", "store")),
+            *({"Kind": "service-defaults", "Name": name, "Protocol": "http"} for name in ("api", "store", "shelf")),
             {"Kind": "service-resolver", "Name": "db", "Subsets": {"blue": {"Filter": "blue in Service.Tags"}}},
             {"Kind": "service-resolver", "Name": "blue-db", "Redirect": blue},
+            {"Kind": "service-resolver", "Name": "shelf", "Failover": {"*": {"Datacenters": ["dc2", "dc3"]}}},
             {"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": "billing"}]},
         )
         for entry in GUIDE.entries:
             self.home.cluster.agent().serai("config", "write", "-", stdin=entry)
-        for name in ("api", "db", "panel", "billing", "store"):
+        for name in ("api", "db", "panel", "billing", "store", "shelf"):
             self.home.allow("web", name)
 
     def start_far_services(self):
@@ -224,6 +227,18 @@ def test_calls_fail_over_and_return(world):
         near.workload.start()
     world.leads("store", {"dc1"})
     assert seconds < 15
+
+
+def test_calls_leave_a_datacenter_whose_program_is_down_unnoticed(world):
+    shelf = world.shelves[0]
+    world.leads("shelf", {"shelf-dc2"})
+    shelf.workload.stop()
+    try:
+        assert world.answers("shelf") == {"shelf-dc3"}
+    finally:
+        with shelf.node.inside():
+            shelf.workload.start()
+    world.leads("shelf", {"shelf-dc2"})
 
 
 def test_calls_leave_a_datacenter_whose_gateways_are_cut_off(world):

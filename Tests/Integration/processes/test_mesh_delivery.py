@@ -1,4 +1,4 @@
-# takes: 160 s
+# takes: 190 s
 # needs: envoy, envoy 1.37.0
 """A call reaches a healthy instance of the service that was meant, as it was sent."""
 
@@ -238,6 +238,54 @@ def test_calls_fail_over_when_a_service_behind_a_gateway_refuses_them(cluster, m
     program.start()
     eventually(lambda: web.call("db").text == "db")
     cluster.any_server().put("/v1/catalog/deregister", {"Node": "beyond"})
+
+
+@pytest.mark.parametrize("protocol", ["http", "tcp"])
+@pytest.mark.parametrize("exits", [("exit", "exit", "exit"), ("exit", "other-exit", "exit"), ("exit", "other-exit")])
+def test_calls_fail_over_between_services_behind_gateways(cluster, mesh, protocol, exits):
+    server, linked = cluster.any_server(), dict(zip(("db", "spare", "last"), exits, strict=False))
+    programs = {name: mesh.workload(lambda _, name=name: name) for name in linked}
+    for name, program in programs.items():
+        mesh.write({"Kind": "service-defaults", "Name": name, "Protocol": protocol})
+        mesh.allow("web", name)
+        row = {"Node": "beyond", "Address": "127.0.0.1", "Service": {"Service": name, "Port": program.port}}
+        server.put("/v1/catalog/register", row)
+    targets = [{"Service": name} for name in list(linked)[1:]]
+    mesh.write({"Kind": "service-resolver", "Name": "db", "Failover": {"*": {"Targets": targets}}})
+    gateways = []
+    for gateway in sorted(set(exits)):
+        names = [name for name in linked if linked[name] == gateway]
+        mesh.write({"Kind": "terminating-gateway", "Name": gateway, "Services": [{"Name": name} for name in names]})
+        gateways.append(mesh.gateway("terminating", gateway, services=names))
+    web = mesh.service("web", upstreams=["db", "spare"])
+
+    def stop(name):
+        programs[name].stop()
+        eventually(lambda: not any(gateway.stat(".consul.upstream_cx_active") for gateway in gateways))
+
+    def reaches(name):
+        eventually(lambda: web.call("db").text, name.__eq__, what=f"calls reach {name}")
+        # On one machine, a handshake can end before the gateway has tried to connect.
+        if protocol == "http":
+            assert {web.call("db", "/", "POST", body="order").text for _ in range(8)} == {name}
+
+    eventually(lambda: web.envoy.stat(".consul.membership_total") == len(linked) + 1)
+    for name in linked:
+        reaches(name)
+        if name != "last":
+            stop(name)
+    # The second target's own intentions count, also at the gateway of the first.
+    mesh.deny("web", "spare")
+    programs["spare"].start()
+    eventually(lambda: web.call("spare").text != "spare")
+    stays(lambda: web.call("db").text != "spare", seconds=1)
+    mesh.allow("web", "spare")
+    # Without the first target, its gateway may not keep its name.
+    programs["db"].start()
+    reaches("db")
+    server.put("/v1/catalog/deregister", {"Node": "beyond", "ServiceID": "db"})
+    reaches("spare")
+    server.put("/v1/catalog/deregister", {"Node": "beyond"})
 
 
 def test_requests_reach_a_running_program_whichever_others_fail(mesh):

@@ -1,4 +1,5 @@
 import Registry
+import Units
 
 extension Registry {
     /// The chain of a service. It does not need to exist. On an agent, the view `ViewTopic.meshPolicy` gives the same answer.
@@ -16,10 +17,19 @@ extension Registry {
         return (own.isEmpty ? entries.proxyDefaults()?.localityMode : own) == "failover"
     }
 
-    /// True if the service's resolver names other targets.
-    public func hasFailover(_ service: String) -> Bool {
-        var entries = ChainEntries(self)
-        return entries.resolver(of: service)?.failover.isEmpty == false
+    /// The services whose callers may have a further target: those with a failover, and all of their targets but the last.
+    /// The names are in lower case.
+    public var servicesBeforeFailover: Set<String> {
+        var found: Set<String> = []
+        for entry in self.configEntries(.serviceResolver).value {
+            for targets in ResolverEntry(entry.fields).failover.values {
+                found.insert(entry.name.asciiLowercased)
+                for spare in targets.dropLast() where !spare.service.isEmpty && spare.peer == nil {
+                    found.insert(self.endOfRedirects(from: spare.service).asciiLowercased)
+                }
+            }
+        }
+        return found
     }
 }
 

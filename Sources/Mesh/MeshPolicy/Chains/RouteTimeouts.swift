@@ -58,7 +58,7 @@ extension Registry {
         return found
     }
 
-    private func endOfRedirects(from start: String) -> String {
+    func endOfRedirects(from start: String) -> String {
         var (service, passed) = (start, Set<String>())
         while passed.insert(service.asciiLowercased).inserted,
             let next = self.configEntry(.serviceResolver, service).value?.fields.object("Redirect"),

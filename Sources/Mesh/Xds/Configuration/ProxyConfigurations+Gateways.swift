@@ -1,4 +1,5 @@
 import ClusterAPI
+import NIOCore
 import Sockets
 import Transport
 import Units
@@ -30,9 +31,9 @@ extension ProxyConfigurations {
     func followPath(_ path: GatewayPath) async {
         var misses: Int = 0
         while !Task.isCancelled {
-            let gateways: [MeshInstance.Place] = Array(
-                self.core.catalog.firstHops[path, default: []].shuffled().prefix(4))
-            misses = await GatewayProbe.responds(path.serverName, throughAnyOf: gateways) ? 0 : misses + 1
+            let gateways: [SocketAddress] = self.core.catalog.firstHops[path, default: []].shuffled().prefix(4)
+                .compactMap { try? SocketAddress(ipAddress: $0.address, port: $0.port) }
+            misses = await HandshakeProbe.responds(path.serverName, throughAnyOf: gateways) ? 0 : misses + 1
             let isCut: Bool = misses >= 2
             if misses != 1 { self.pass { $0.update(isCut: isCut, of: path) } }
             try? await Task.sleep(for: .milliseconds(misses == 1 ? 500 : 2000))

@@ -34,7 +34,9 @@ public struct MeshFacts: Sendable, Equatable {
     var addresses: [String: [String]] = [:]
     /// The server names that the endpoints need, by cluster: see `Reach.serverName`.
     public var serverNames: [String: String] = [:]
-    /// By cluster: see `MeshCluster.ejectedPercent`.
+    /// By cluster: see `MeshCluster.otherNames`, `endpoints` and `ejectedPercent`.
+    var otherNames: [String: [String]] = [:]
+    var endpoints: [String: [[MeshInstance]]] = [:]
     var ejectedPercents: [String: UInt32] = [:]
     /// The service of each prepared query that has found instances, by name and `QueryCall.datacenter`.
     var queried: [String: [String?: ServiceIdentity]] = [:]
@@ -279,6 +281,8 @@ extension UpstreamRouting {
         var routing = self
         for (position, cluster) in self.clusters.enumerated() {
             routing.clusters[position].ejectedPercent = facts.ejectedPercents[cluster.name]
+            routing.clusters[position].otherNames = facts.otherNames[cluster.name] ?? []
+            routing.clusters[position].endpoints = facts.endpoints[cluster.name] ?? []
             guard let name = facts.serverNames[cluster.name],
                 cluster.targets.contains(where: { $0.serverName == name || $0.externalName == name })
             else { continue }

@@ -123,6 +123,8 @@ extension ProxyCore {
         for cluster in proxy.clusters.keys {
             guard let reach = self.reach(of: cluster, for: proxy) else { continue }
             facts.serverNames[cluster] = reach.serverName
+            if !reach.otherNames.isEmpty { facts.otherNames[cluster] = reach.otherNames }
+            if reach.repeatsGateways { facts.endpoints[cluster] = reach.tiers(from: registration.nearness) }
             facts.ejectedPercents[cluster] = reach.ejectedPercent
             if let spoken = reach.importedProtocol, let target = proxy.clusters[cluster]?.first {
                 facts.importedProtocols[target.service] = spoken

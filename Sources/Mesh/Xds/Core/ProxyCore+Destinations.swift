@@ -24,9 +24,6 @@ enum InstanceFilter: Sendable {
     }
 }
 
-/// A target's healthy instances, and the gateways that lead to it by its server name.
-typealias TargetEndpoints = (own: [MeshInstance], gateways: [MeshInstance])
-
 /// Where a cluster leads.
 struct Reach: Sendable {
     var endpoints: EncodedResource
@@ -34,6 +31,9 @@ struct Reach: Sendable {
     var hosts: [MeshInstance]
     /// The server name that some endpoints need: that of the target to which gateways lead, or an `ExternalSNI`.
     var serverName: String?
+    /// See `NamedEndpoints`.
+    var otherNames: [String] = []
+    var repeatsGateways: Bool = false
     /// The first target with an instance.
     var active: Int?
     /// The problems that come from the proxy's token.
@@ -43,7 +43,7 @@ struct Reach: Sendable {
     var addresses: [String] = []
     /// The last known protocol of the first target, if that is at a peer.
     var importedProtocol: ServiceProtocol?
-    /// The instances of each target. Empty unless their order depends on the proxy's locality.
+    /// The instances of each target. Empty unless their order depends on the proxy's locality, or they repeat gateways.
     var groups: [Group] = []
     /// The endpoints that were encoded from `groups`. The proxies of one zone share them.
     var ordered: [Nearness: EncodedResource] = [:]
@@ -53,19 +53,22 @@ struct Reach: Sendable {
         var prefersNearby: Bool
     }
 
-    /// The endpoints for a proxy at this place. All zones of a target come before the next target.
+    /// The `groups` for a proxy at this place. All zones of a target come before the next target.
+    func tiers(from place: Nearness?) -> [[MeshInstance]] {
+        let tiers: [[MeshInstance]] = self.groups.flatMap { group -> [[MeshInstance]] in
+            guard let place, group.prefersNearby else { return [group.instances] }
+            return place.tiers(of: group.instances) { $0.localityJSON }
+        }
+        // `noteIgnoredZones` warns of this.
+        if tiers.count <= ProxyDefaults.priorities { return tiers }
+        return Array(tiers.filter { !$0.isEmpty }.prefix(ProxyDefaults.priorities))
+    }
+
     mutating func endpoints(of cluster: String, from place: Nearness?) -> EncodedResource {
         guard let place, !self.groups.isEmpty else { return self.endpoints }
         if let known = self.ordered[place] { return known }
-        var tiers: [[MeshInstance]] = self.groups.flatMap { group in
-            group.prefersNearby ? place.tiers(of: group.instances) { $0.localityJSON } : [group.instances]
-        }
-        // `noteIgnoredZones` warns of this.
-        if tiers.count > ProxyDefaults.priorities {
-            tiers = Array(tiers.filter { !$0.isEmpty }.prefix(ProxyDefaults.priorities))
-        }
         // The same instances were encoded before, so this does not fail.
-        self.ordered[place] = try? EncodedResource.endpoints(of: cluster, inOrder: tiers)
+        self.ordered[place] = try? EncodedResource.endpoints(of: cluster, inOrder: self.tiers(from: place))
         return self.ordered[place] ?? self.endpoints
     }
 
@@ -73,7 +76,9 @@ struct Reach: Sendable {
     func hasOtherSettings(than other: Self?) -> Bool {
         self.hosts != other?.hosts ?? [] || self.serverName != other?.serverName
             || self.ejectedPercent != other?.ejectedPercent || self.importedProtocol != other?.importedProtocol
-            || self.addresses != other?.addresses ?? []
+            || self.addresses != other?.addresses ?? [] || self.otherNames != other?.otherNames ?? []
+            || self.repeatsGateways != (other?.repeatsGateways ?? false)
+            || self.repeatsGateways && self.groups != other?.groups
     }
 
     func hasOtherEndpoints(than other: Self?) -> Bool {
@@ -221,17 +226,11 @@ extension ProxyCore {
         problems.formUnion(self.useMeshGateways(in: &groups, of: cluster, visibility))
         if !visibility.isLimited { self.followPaths(to: destination.targets, groups, of: cluster) }
         self.skipSilentTargets(in: &groups, destination.targets)
-        let leading: Int? = self.leadingTarget(among: destination.targets, groups)
-        for position in groups.indices where position != leading { groups[position].gateways = [] }
-        let lists = groups.map { $0.own + $0.gateways }
+        let named = NamedEndpoints(destination.targets, groups, after: last?.serverName)
+        let lists: [[MeshInstance]] = named.lists
         // An empty list would fail the calls to a new target for one round trip. The shell ends this wait.
         if last == nil, lists.allSatisfy(\.isEmpty), self.awaitsFarInstances(cluster) { return nil }
         let hosts = lists.first { $0.contains(where: \.hasName) } ?? []
-        var serverName: String? = last?.serverName
-        if let leading {
-            let target: MeshCluster.Target = destination.targets[leading]
-            serverName = groups[leading].gateways.isEmpty ? target.externalName : target.serverName
-        }
         // The addresses of a `Destination` are a part of the gateway's cluster.
         let isWritten = destination.targets.contains {
             $0.isOutside && self.policy.withDestination.contains($0.service.service)
@@ -246,7 +245,8 @@ extension ProxyCore {
             if isWritten || !hosts.isEmpty || isExplained { endpoints.isEmptyList = false }
             self.clear(.endpoints(cluster))
             var reach = Reach(
-                endpoints: endpoints, hosts: hosts, serverName: serverName,
+                endpoints: endpoints, hosts: hosts, serverName: named.serverName, otherNames: named.otherNames,
+                repeatsGateways: named.repeatsGateways,
                 active: isWritten ? 0 : lists.firstIndex { !$0.isEmpty }, problems: problems,
                 ejectedPercent: ProxyDefaults.ejectedPercent(among: lists, after: last?.ejectedPercent))
             if let target = destination.targets.first, target.certifiesAddresses {
@@ -257,7 +257,8 @@ extension ProxyCore {
             }
             reach.importedProtocol =
                 destination.targets.first.flatMap { self.importedView(of: $0)?.spoken } ?? last?.importedProtocol
-            if !isWritten, hosts.isEmpty, destination.targets.contains(where: \.prefersNearby) {
+            if !isWritten, hosts.isEmpty, named.repeatsGateways || destination.targets.contains(where: \.prefersNearby)
+            {
                 reach.groups = zip(lists, destination.targets).map {
                     .init(instances: $0, prefersNearby: $1.prefersNearby)
                 }
@@ -269,14 +270,6 @@ extension ProxyCore {
                 Problem(summary: "the list of a service's instances can't be encoded", reason: "\(error)"),
                 ["cluster": cluster])
             return nil
-        }
-    }
-
-    /// A cluster has one server name, and a gateway takes it for the service that is meant. Sidecars ignore it. So gateways
-    /// count only for the first target that needs a name.
-    private func leadingTarget(among targets: [MeshCluster.Target], _ groups: [TargetEndpoints]) -> Int? {
-        groups.indices.first {
-            !groups[$0].gateways.isEmpty || !groups[$0].own.isEmpty && targets[$0].externalName != nil
         }
     }
 

@@ -12,6 +12,19 @@ extension ProxySnapshot {
         cluster.transportSocket = try EnvoyTransportSocket(
             EnvoyUpstreamTlsContext(to: settings, self.settings.mesh.outgoingTLS))
         cluster.transportSocketMatches = try self.peerSockets(of: settings)
+        for (number, name) in settings.otherNames.enumerated() {
+            var context = EnvoyUpstreamTlsContext(to: settings, self.settings.mesh.outgoingTLS)
+            context.sni = name
+            var socket = EnvoyCluster.TransportSocketMatch()
+            (socket.name, socket.match) = ("failover_\(number)", .socket(named: name))
+            socket.transportSocket = try EnvoyTransportSocket(context)
+            cluster.transportSocketMatches.append(socket)
+        }
+        if !settings.endpoints.isEmpty {
+            cluster.type = .static
+            cluster.clearEdsClusterConfig()
+            cluster.loadAssignment = EnvoyClusterLoadAssignment(cluster.name, settings.endpoints)
+        }
         if let selection = settings.targets.first?.selection { try self.apply(selection, to: &cluster) }
         return cluster
     }

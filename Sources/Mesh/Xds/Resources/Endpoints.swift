@@ -55,6 +55,13 @@ extension MeshInstance {
     }
 
     var place: Place { Place(address: self.address, port: self.port) }
+
+    /// Equal for the instances that Envoy gets as one endpoint.
+    var endpoint: MeshInstance {
+        var endpoint = MeshInstance(address: self.address, port: self.port, weight: 1)
+        endpoint.socket = self.socket
+        return endpoint
+    }
 }
 
 extension ServiceInstance {
@@ -87,13 +94,12 @@ extension EnvoyClusterLoadAssignment {
     init(_ cluster: String, _ groups: [[MeshInstance]]) {
         self.init()
         self.clusterName = cluster
-        // Envoy ignores the second endpoint with the same address.
-        var seen: Set<MeshInstance.Place> = []
+        var seen: Set<MeshInstance> = []
         var localities: [EnvoyLocalityLbEndpoints] = []
         for (priority, instances) in groups.enumerated() {
             var locality = EnvoyLocalityLbEndpoints()
             locality.priority = UInt32(priority)
-            for instance in instances where seen.insert(instance.place).inserted {
+            for instance in instances where seen.insert(instance.endpoint).inserted {
                 var endpoint = EnvoyLbEndpoint()
                 endpoint.endpoint.address = EnvoyAddress(instance.address, instance.port)
                 endpoint.healthStatus = .healthy

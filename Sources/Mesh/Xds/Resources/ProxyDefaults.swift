@@ -76,8 +76,8 @@ enum ProxyDefaults {
         guard targets.count > 1 else { return nil }
         guard let active = targets.first(where: { !$0.isEmpty }) else { return last }
         if targets.count(where: { !$0.isEmpty }) == 1 { return self.ejectedPercent }
-        let half: Int = Set(active.map(\.place)).count / 2
-        let all: Int = Set(targets.joined().map(\.place)).count
+        let half: Int = Set(active.map(\.endpoint)).count / 2
+        let all: Int = Set(targets.joined().map(\.endpoint)).count
         let ejected: Int = all * Int(last ?? self.ejectedPercentWithFailover) / 100
         return (min(1, half)...half).contains(ejected) ? last : UInt32((100 * half + all - 1) / all)
     }

@@ -2,9 +2,9 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 
-/// Begins a TLS handshake with a server name, and waits for the first bytes of the response. Gateways only pass bytes on, so those
-/// come from the far sidecar. The probe has no certificate, and never finishes the handshake.
-enum GatewayProbe {
+/// Begins a TLS handshake with a server name, and waits for the first bytes of the response. Through a gateway that only passes
+/// bytes on, those come from the far end. The probe has no certificate, and never finishes the handshake.
+public enum HandshakeProbe {
     private static let timeout: TimeAmount = .seconds(2)
 
     private static let context: NIOSSLContext? = {
@@ -13,17 +13,15 @@ enum GatewayProbe {
         return try? NIOSSLContext(configuration: configuration)
     }()
 
-    static func responds(_ serverName: String, throughAnyOf gateways: [MeshInstance.Place]) async -> Bool {
+    public static func responds(_ serverName: String, throughAnyOf gateways: [SocketAddress]) async -> Bool {
         await withTaskGroup(of: Bool.self) { group in
             for gateway in gateways { group.addTask { await Self.responds(serverName, through: gateway) } }
             return await group.contains(true)
         }
     }
 
-    private static func responds(_ serverName: String, through gateway: MeshInstance.Place) async -> Bool {
-        guard let context, let address = try? SocketAddress(ipAddress: gateway.address, port: gateway.port) else {
-            return false
-        }
+    private static func responds(_ serverName: String, through address: SocketAddress) async -> Bool {
+        guard let context else { return false }
         let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let result: EventLoopPromise<Bool> = loop.makePromise()
         let connection: EventLoopFuture<any Channel> = ClientBootstrap(group: loop).connectTimeout(Self.timeout)
