@@ -33,9 +33,14 @@ extension ServerAPI {
     /// A server may have died a moment ago, so only responses after this call count. That takes one heartbeat, and 3 s for
     /// a refusal.
     public func obstacle(toRemoving ids: [NodeID], in surroundings: ClusterSurroundings = .process) async -> String? {
-        guard let first = await self.leaderStatus() else {
-            return "no leader has said which servers are healthy: try again"
+        // A leader that leaves at the same time hands over to the next.
+        let end: Instant = surroundings.now() + .seconds(5)
+        var first: PeerRaftStatus? = await self.leaderStatus()
+        while first == nil, surroundings.now() < end {
+            guard (try? await surroundings.pause(.milliseconds(25))) != nil else { break }
+            first = await self.leaderStatus()
         }
+        guard let first else { return "no leader has said which servers are healthy: try again" }
         let began: Instant = surroundings.now()
         var obstacle: String? = ServerRemoval.obstacle(to: ids, among: ServerHealth.all(first), silence: .zero)
         if first.progress.count == 1 { return obstacle }

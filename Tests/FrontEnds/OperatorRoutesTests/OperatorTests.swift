@@ -1,5 +1,8 @@
 import APIFixtures
+import Admission
+import ClusterAPI
 import Protocol
+import Synchronization
 import TestSupport
 import Testing
 import Units
@@ -9,6 +12,20 @@ import Units
     let ids = [NodeID(random: 1), NodeID(random: 2), NodeID(random: 3)]
 
     init() { self.fixture.cluster.set(self.status()) }
+
+    @Test(arguments: [true, false]) func aRemovalWaitsForTheNextLeader(isElected: Bool) async {
+        let (cluster, status) = (self.fixture.cluster, self.status())
+        cluster.set(PeerRaftStatus())
+        let clock = Mutex(Instant.start)
+        let surroundings = ClusterSurroundings(
+            now: { clock.withLock { $0 } },
+            pause: { time in
+                clock.withLock { $0 = $0 + time }
+                if isElected, clock.withLock({ $0 }) > .start + .seconds(2) { cluster.set(status) }
+            }, random: { $0 }, executor: nil)
+        let obstacle = await cluster.obstacle(toRemoving: [NodeID(random: 4)], in: surroundings)
+        #expect(obstacle == (isElected ? nil : "no leader has said which servers are healthy: try again"))
+    }
 
     private func status(lastContact: UInt64 = 20, match: UInt64 = 90, quarantined: Bool = false) -> PeerRaftStatus {
         var status = PeerRaftStatus()

@@ -21,7 +21,7 @@ struct AdmissionKeeper<Ports: MemberPorts>: RepeatedJob {
     mutating func work() async throws {
         self.seconds += 1
         guard self.server.isLeader, let view = self.server.currentView else { return }
-        try await self.revokeFormerServers(view.registry)
+        await self.revokeFormerServers(view.registry)
         let (shutOuts, joins): (UInt64, UInt64) = view.reading { registry in
             (
                 registry.documentIndex(ShutOut.kind),
@@ -38,26 +38,14 @@ struct AdmissionKeeper<Ports: MemberPorts>: RepeatedJob {
         self.counted = joins
     }
 
-    private func revokeFormerServers(_ registry: Registry) async throws {
-        let former: FormerServers = self.server.formerServers
-        let stored: [Member] = StoredMembers.read(in: registry)
-        let keepsMembers: Bool =
-            registry.hasDocuments && registry.featureLevel < Registry.revokingRemovalsLevel && !former.known.isEmpty
-        var removed: [Member] = former.members
-        if keepsMembers {
-            removed += Configuration(voters: stored).members(removedBy: former.known).filter {
-                !former.members.contains($0)
-            }
-        }
+    private func revokeFormerServers(_ registry: Registry) async {
+        var removed: [Member] = self.server.formerServers.members
         // A shut-out decides about its server, because an operator can undo it.
         removed.removeAll { registry.isRevoked($0.id) || Ledger(registry).shutOut($0.id) != nil }
         for old in removed {
             guard self.server.isLeader, !self.server.currentConfiguration.contains(old.id) else { continue }
             await self.server.revoke(old, by: "leader")
         }
-        let members: [Member] = former.known.allMembers
-        guard keepsMembers, removed.isEmpty, members != stored, members.count > 1 || !stored.isEmpty else { return }
-        try await self.server.write(DocumentStore.putting(StoredMembers.document(members, in: registry)))
     }
 
     /// - Returns: true if nothing is left to do.

@@ -12,7 +12,7 @@ public struct FormerServers: Sendable {
     /// Some of them may have been revoked since that configuration.
     public private(set) var members: [Member] = []
     /// That configuration.
-    private(set) var known: Configuration = .empty
+    private var known: Configuration = .empty
 
     public init() {}
 

@@ -51,12 +51,6 @@ extension MemberPorts {
             for permit in permits { try await self.record(permit, isGranted: allowsReturn) }
             if !permits.isEmpty { return }
         }
-        // A leader of an older version removes without this check.
-        if request.kind == .remove, self.leader?.isSelf == false, let member = self.member(namedIn: request),
-            let obstacle = await self.quorumLoss(without: member.id)
-        {
-            throw .refused(.failed, obstacle)
-        }
         var attempts = Attempts(now: self.surroundings.now(), timeout: .seconds(15))
         let isLeaving = request.kind == .remove && request.nodeID == self.nodeID.rawValue
         while true {
@@ -85,9 +79,6 @@ extension MemberPorts {
             if response?.error.isEmpty == true { return true }
         }
         // Once the removal has revoked this server, a refusal is the only answer that it gets.
-        guard let level = self.currentView?.registry.featureLevel, level >= Registry.revokingRemovalsLevel else {
-            return false
-        }
         return await self.surveyOthers().isRemoved
     }
 

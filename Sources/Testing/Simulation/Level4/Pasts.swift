@@ -100,10 +100,7 @@ final class Pasts: @unchecked Sendable {
         }
         guard let leader = self.leader, let registry = leader.replica?.registry else { return }
         guard registry.hasDocuments else {
-            // New clusters revoke a server with its removal, and upgraded ones with a later entry.
-            let level: UInt32 =
-                [1, 7].contains(self.world.seed % 8) ? Registry.revokingRemovalsLevel : Registry.admissionLevel
-            return self.propose(.with { $0.setFeatureLevel.level = level }, at: leader)
+            return self.propose(.with { $0.setFeatureLevel.level = Registry.revokingRemovalsLevel }, at: leader)
         }
         if self.random.chance(0.1) { self.backup = registry }
         for node in self.nodes where node.isUp {
