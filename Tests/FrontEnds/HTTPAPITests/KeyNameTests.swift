@@ -64,6 +64,15 @@ import Testing
         #expect(await api.get("/v1/kv/?keys").body == #"["a/other"]"#)
     }
 
+    /// As in Consul, where the path is redirected and the transaction is not.
+    @Test func aTransactionKeepsALeadingSlashAndSparesTheOtherTree() async {
+        let api = await self.store("a/b")
+        #expect(await api.put("/v1/txn", #"[{"KV":{"Verb":"set","Key":"/a/b","Value":"bmV3"}}]"#).status == 200)
+        for name in ["%2Fa/b?raw", "/a/b?raw&exact"] { #expect(await api.get("/v1/kv/\(name)").body == "new") }
+        #expect(await api.put("/v1/txn", #"[{"KV":{"Verb":"delete-tree","Key":"/a/"}}]"#).status == 200)
+        #expect(await api.get("/v1/kv/?keys").body == #"["a/b"]"#)
+    }
+
     @Test func aSlashAloneListsAllKeysButDoesNotDeleteThem() async {
         let api = await self.store("/a", "b")
         #expect(await api.get("/v1/kv//?keys").body == #"["/a","b"]"#)
