@@ -227,7 +227,8 @@ let modules: [Module] = [
         ],
         products: [logging], optimized: false),
     Module(
-        path: "Cluster/Views", imports: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"],
+        path: "Cluster/Views",
+        imports: ["Units", "Protocol", "Registry", "Certificates", "AccessPolicy", "ClusterAPI"],
         products: [logging], testImports: ["AgentLink"]),
     Module(path: "Cluster/Leases", imports: ["Units", "Registry"]),
     Module(

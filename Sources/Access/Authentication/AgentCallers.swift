@@ -153,6 +153,9 @@ public final class AgentCallers: CallerDirectory {
         if event == .away { for task in self.asking.withLock({ Array($0.values) }) { task.cancel() } }
     }
 
+    /// See `KnownCallers.noteChange(at:)`.
+    public func noteChange(at index: UInt64) { self.change { state, _ in state.noteChange(at: index) } }
+
     /// Nil unless the down policy extends the rights that are known.
     public var stored: StoredCallers? { self.state.withLock { $0.stored } }
 

@@ -90,10 +90,21 @@ extension KnownCallers {
         if isNewMode { (self.changes.last, self.changes.checked.index, self.changes.check) = (0, 0, nil) }
         guard let index = CallerQuestions.index(in: answer) else { return false }
         self.loss = nil
-        if index == self.changes.last { return true }
+        if index != self.changes.last { self.beginEpoch(at: index) }
+        return true
+    }
+
+    /// Some token has got other rights at this index, and a view is about to show later rows. The wait for the change may end
+    /// later. The rows would then be shown with the old rights and with the new ones, under one index.
+    public mutating func noteChange(at index: UInt64) {
+        guard index > self.changes.newest else { return }
+        self.beginEpoch(at: index)
+        self.changes.needsNewWait = true
+    }
+
+    private mutating func beginEpoch(at index: UInt64) {
         (self.changes.epoch, self.changes.quiet) = (self.changes.epoch + 1, nil)
         (self.changes.last, self.changes.newest) = (index, max(self.changes.newest, index))
-        return true
     }
 
     /// The next request that checks the known tokens. Nil at the end of a check, and while nothing has changed since.

@@ -244,6 +244,9 @@ extension AgentLink: NodeAPI, RequestForwarder {
         self.observe { if $0 == .newHistory { observer() } }
     }
 
+    /// Tells of a change of rights before a view shows anything later. `observer` must return quickly.
+    public func observeRights(_ observer: @escaping @Sendable (UInt64) -> Void) { self.views.observeRights(observer) }
+
     public var coordinate: Coordinate? { self.coordinates.coordinate }
     /// Full syncs and repeated reports come this many times as far apart as in a small cluster: 5 from about 8,000 agents on.
     public var intervalFactor: UInt64 {

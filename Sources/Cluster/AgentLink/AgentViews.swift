@@ -16,6 +16,7 @@ public final class AgentViews: FollowedViews {
     private struct State {
         var known: KnownViews
         var ask: Ask?
+        var noteRights: (@Sendable (UInt64) -> Void)?
         var questions: [UInt64: Task<Void, Never>] = [:]
         var saveTimer: Task<Void, Never>?
         /// Counts the changes of all views. It stands for the index in `hub`.
@@ -50,6 +51,11 @@ public final class AgentViews: FollowedViews {
     }
 
     public func start(_ ask: @escaping Ask) { self.state.withLock { $0.ask = ask } }
+
+    /// `observer` gets each `KnownViews.Directive.rightsChanged`. It must not use these views.
+    func observeRights(_ observer: @escaping @Sendable (UInt64) -> Void) {
+        self.state.withLock { $0.noteRights = observer }
+    }
 
     public func stop() {
         self.state.withLock { state in
@@ -160,6 +166,7 @@ public final class AgentViews: FollowedViews {
         case .changed(let topic):
             state.changes = state.changes.next
             self.hub.publish([Touch(table: .kv, key: Self.key(of: topic))], at: state.changes, everything: false)
+        case .rightsChanged(let index): state.noteRights?(index)
         case .refused(let topic, let error):
             // With access control, servers answer all reads of keys themselves.
             var isUsual: Bool = topic.isOfKeys || error.isNoPath

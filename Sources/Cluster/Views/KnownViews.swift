@@ -14,6 +14,8 @@ public struct KnownViews: Sendable {
         case cancel(UInt64)
         /// The callers that wait for this topic must look again.
         case changed(ViewTopic)
+        /// Call `KnownCallers.noteChange(at:)` before any reader sees the new rows.
+        case rightsChanged(at: UInt64)
         /// A refusal of the topic, for the log.
         case refused(ViewTopic, ClusterError)
         /// Call `save` after this time, instead of at a later time that was asked for.
@@ -259,6 +261,7 @@ public struct KnownViews: Sendable {
             serverContact: Nanoseconds(answer.lastContactNs), knewLeader: answer.knownLeader)
         let age: ViewAge = view.shown?.age.joined(with: reported) ?? reported
         if let rows {
+            if answer.rightsIndex > 0 { self.directives.append(.rightsChanged(at: answer.rightsIndex)) }
             self.wantSave(afterChangeOf: topic, isFirst: view.shown == nil, at: now)
             (view.shared, view.digest, view.index) = (SharedRows(rows), Array(answer.digest), answer.index)
             view.shown = (SharedRegistry(rows.registry), age)

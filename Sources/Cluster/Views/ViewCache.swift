@@ -1,3 +1,4 @@
+import AccessPolicy
 import ClusterAPI
 import Registry
 import Units
@@ -58,6 +59,10 @@ public actor ViewCache {
     private var presentRound: UInt64 = 0
     /// The state from which busy topics are answered in this round.
     private var shared: (view: ReadView, taken: Instant)?
+    private var rights: RightsChanges = .init()
+
+    /// No token has got other rights between this index and any version that was returned.
+    public var rightsIndex: UInt64 { self.rights.index }
 
     /// The length of a round, in nanoseconds.
     private static let round: UInt64 = 250_000_000
@@ -96,6 +101,7 @@ public actor ViewCache {
         of topic: ViewTopic, in registry: Registry, shown: Registry.ShownRows? = nil
     ) -> Version {
         self.uses += 1
+        if topic.datacenter == nil, registry.accessIndex > 0 { self.rights.advance(to: registry) }
         var mark: [UInt128] = registry.mark(of: topic)
         if let shown { mark.append(UInt128(shown.mark)) }
         if var entry = self.entries[topic] {

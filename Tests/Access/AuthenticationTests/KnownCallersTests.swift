@@ -28,6 +28,7 @@ private final class Agent {
 
     func take(_ event: LinkEvent) { self.callers.handle(event) }
     func hear(change index: UInt64) { self.callers.hear(change: index) }
+    func see(change index: UInt64) { self.callers.noteChange(at: index) }
     func tidy() { self.callers.tidy(at: self.moment) }
     func prefer(_ secret: String) { self.callers.prefer(secret, at: self.moment) }
 
@@ -137,6 +138,22 @@ private let silence: Result<Caller, ClusterError> = .failure(.noServers)
         #expect(!self.agent.callers.needsNewWait)
         try self.agent.learn("other", rights("new"))
         #expect(self.agent.callers.needsNewWait)
+    }
+
+    @Test func aChangeThatComesWithAViewCountsOnceAndBeforeItsWaitEnds() throws {
+        self.agent.hear(change: 5)
+        try self.agent.learn()
+        _ = self.agent.nextChange()
+        self.agent.see(change: 5)
+        #expect(self.agent.use() == "old" && !self.agent.callers.needsNewWait)
+        self.agent.see(change: 9)
+        #expect(self.agent.callers.needsNewWait)
+        let question = try self.agent.ask()
+        #expect(question.since == 9)
+        self.agent.answer(question, rights("new"))
+        self.agent.see(change: 9)
+        self.agent.hear(change: 9)
+        #expect(self.agent.use() == "new")
     }
 
     @Test func renewalsConfirmTheTokensOfAnOpenWaitForHalfAnHour() throws {

@@ -154,7 +154,7 @@ private final class Agent {
             case .cancel(let number): self.questions = self.questions.filter { $0.value.number != number }
             case .changed(let topic): self.changed.append(topic)
             case .save(let time): self.saves.append(time)
-            case .refused: break
+            case .refused, .rightsChanged: break
             }
         }
     }

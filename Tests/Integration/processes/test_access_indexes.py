@@ -1,8 +1,9 @@
-# takes: 50 s
+# takes: 60 s
 """Readers at a client agent miss no change of their rights, and keep their prepared queries in an outage."""
 
 import concurrent.futures
 import signal
+import threading
 
 import pytest
 from harness import PRODUCTION, eventually, stays
@@ -38,6 +39,45 @@ def test_a_blocking_query_sees_a_change_of_rights_from_before_its_start(cluster,
         waiting = pool.submit(agent.ask, f"{path}&index={last.index}&wait=10m", token=token)
         register(agent, mode, "new")
         assert waiting.result().json()[0]["Service"]["Tags"] == ["new"]
+
+
+@pytest.mark.parametrize("first", ["rights", "list"])
+def test_one_index_has_one_response_when_rights_and_a_list_change_together(cluster, first):
+    agent, server, token = cluster.agent(), cluster.any_server(), cluster.token(NODES)
+    policy = server.get(f"/v1/acl/token/{token.accessor}")["Policies"][0]
+    register(server, first)
+    path, done = f"/v1/health/service/{first}?stale", threading.Event()
+    responses = {}
+
+    def read(wait):
+        index = 0
+        while not done.is_set():
+            answer = agent.ask(f"{path}&index={index}&wait=200ms" if wait else path, token=token)
+            index = answer.index
+            responses.setdefault(index, set()).add(answer.text)
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        readers = [pool.submit(read, wait) for wait in (True, False)]
+        try:
+            for number in range(120 if first == "rights" else 12):
+                level, tags = ("read", "deny")[number % 2], [str(number)]
+                rules = {"Name": policy["Name"], "Rules": f'{NODES}service "{first}" {{ policy = "{level}" }}'}
+                if first == "list":
+                    register(server, first, *tags)
+                server.put(f"/v1/acl/policy/{policy['ID']}", rules)
+                if first == "rights":
+                    register(server, first, *tags)
+                eventually(
+                    lambda: [row["Service"]["Tags"] for row in agent.get(path, token=token)],
+                    ([tags] if level == "read" else []).__eq__,
+                    pause=0.002,
+                )
+        finally:
+            done.set()
+        for reader in readers:
+            reader.result()
+    assert len(responses) > 10
+    assert {index: texts for index, texts in responses.items() if len(texts) > 1} == {}
 
 
 def test_id_and_name_of_a_policy_must_agree(cluster):

@@ -2114,6 +2114,9 @@ public nonisolated struct PeerViewAnswer: Sendable {
   /// positions in `compared`
   public var unchanged: [UInt32] = []
 
+  /// with a difference: no token has got other rights between this index and those rows
+  public var rightsIndex: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -6091,7 +6094,7 @@ nonisolated extension PeerViewHash: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension PeerViewAnswer: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ViewAnswer"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}difference\0\u{1}digest\0\u{1}index\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}known_leader\0\u{3}held_ns\0\u{1}unchanged\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}difference\0\u{1}digest\0\u{1}index\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}known_leader\0\u{3}held_ns\0\u{1}unchanged\0\u{3}rights_index\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -6107,6 +6110,7 @@ nonisolated extension PeerViewAnswer: SwiftProtobuf.Message, SwiftProtobuf._Mess
       case 6: try { try decoder.decodeSingularBoolField(value: &self.knownLeader) }()
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.heldNs) }()
       case 8: try { try decoder.decodeRepeatedUInt32Field(value: &self.unchanged) }()
+      case 9: try { try decoder.decodeSingularUInt64Field(value: &self.rightsIndex) }()
       default: break
       }
     }
@@ -6137,6 +6141,9 @@ nonisolated extension PeerViewAnswer: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if !self.unchanged.isEmpty {
       try visitor.visitPackedUInt32Field(value: self.unchanged, fieldNumber: 8)
     }
+    if self.rightsIndex != 0 {
+      try visitor.visitSingularUInt64Field(value: self.rightsIndex, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -6149,6 +6156,7 @@ nonisolated extension PeerViewAnswer: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if lhs.knownLeader != rhs.knownLeader {return false}
     if lhs.heldNs != rhs.heldNs {return false}
     if lhs.unchanged != rhs.unchanged {return false}
+    if lhs.rightsIndex != rhs.rightsIndex {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

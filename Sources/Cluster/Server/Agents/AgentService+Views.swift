@@ -292,6 +292,9 @@ extension AgentService {
         response.view.difference = .init(difference)
         response.view.digest = .init(version.digest)
         response.view.index = version.part.index
+        if topic.datacenter == nil, self.ports.guardsViews {
+            response.view.rightsIndex = await self.ports.viewCache.rightsIndex
+        }
         response.view.applied = max(response.view.applied, version.part.appliedIndex.rawValue)
         return response
     }

@@ -77,7 +77,7 @@ extension HTTPAPI {
 
     /// False if the caller must be looked up again.
     func hasSameRights(_ request: APIRequest) -> Bool {
-        request.caller.isUnlimited || self.callers.known(request.token) === request.caller
+        request.caller.isUnlimited || self.callers.known(request.token) === (request.homeCaller ?? request.caller)
     }
 
     /// For a write whose rights depend on stored rows, so that the leader checks them again.

@@ -13,7 +13,10 @@ extension HTTPAPI {
     /// If the token ends or gets other rights during a wait, the request is answered like a new one that does not wait. So
     /// the client gets a refusal, or what it may see now. A stream is cut off, in either direction.
     func handle(_ request: APIRequest, by route: Route) async throws(APIError) -> APIResponse {
-        guard request.mayWait, let watch = self.watchToken(of: request) else {
+        // A view can get rows from after a change of the caller's rights while any read waits for it.
+        guard request.mayWait || request.source.isView && !request.caller.isUnlimited,
+            let watch = self.watchToken(of: request)
+        else {
             guard let body = request.stream else {
                 return self.endingWithToken(try await route.handler(self, request), request, route)
             }

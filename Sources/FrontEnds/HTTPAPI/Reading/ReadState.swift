@@ -13,6 +13,10 @@ public enum ReadSource: Sendable {
     var isFetched: Bool {
         if case .fetched = self { true } else { false }
     }
+
+    var isView: Bool {
+        if case .view = self { true } else { false }
+    }
 }
 
 /// How far a read has come, and how it may wait. The handler of a blocking query runs once in each phase:

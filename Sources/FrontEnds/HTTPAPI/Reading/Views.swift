@@ -156,7 +156,7 @@ extension HTTPAPI {
     func readyView(for request: APIRequest, _ route: Route) -> (topic: ViewTopic, view: TopicView)? {
         if request.mergesDefaults { return nil }
         guard let topic = self.topic(for: request, route), let found = self.cluster.readyView(of: topic),
-            request.accepts(found), !self.mayLackChanges(found, for: request)
+            request.accepts(found), !self.mayLackChanges(found, for: request), self.hasSameRights(request)
         else { return nil }
         return (topic, found)
     }

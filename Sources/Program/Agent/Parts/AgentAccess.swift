@@ -60,6 +60,7 @@ struct AgentAccess: NodePart {
                 servers: AccessModeFile.follow(link, configuration, logger),
                 clock: { SystemClock.wallTime() })
             link.observe { callers.handle($0) }
+            link.observeRights { callers.noteChange(at: $0) }
             self.callers = callers
             self.storage = (file, callers)
             self.work = { await callers.follow { ["", slots.current.dns.exposed] } }

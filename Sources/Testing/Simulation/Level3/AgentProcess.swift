@@ -175,6 +175,9 @@ final class AgentProcess: @unchecked Sendable {
         case .cancel(let number):
             if let open = self.questions.removeValue(forKey: number), let open { open.connection.cancel(open.call) }
         case .changed: break
+        case .rightsChanged(let index):
+            self.callers.noteChange(at: index)
+            self.noteRights()
         case .refused(let topic, let error): self.fleet.fail("I25", "a server refuses \(topic.text): \(error)")
         case .save(let time):
             self.saveGeneration += 1
