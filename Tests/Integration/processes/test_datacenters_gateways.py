@@ -234,6 +234,7 @@ def test_calls_leave_a_datacenter_whose_program_is_down_unnoticed(world):
     world.leads("shelf", {"shelf-dc2"})
     shelf.workload.stop()
     try:
+        eventually(lambda: not shelf.envoy.stat("local_app.upstream_cx_active"))
         assert world.answers("shelf") == {"shelf-dc3"}
     finally:
         with shelf.node.inside():

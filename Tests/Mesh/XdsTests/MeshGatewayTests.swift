@@ -128,12 +128,16 @@ import Xds
             ("heard dc2", "dc2"),
         ] {
             try self.perform([event])
-            let far: String = datacenter == "dc2" ? "10.2.0.9|" : "|10.3.0.9"
+            let far: String = datacenter == "dc2" ? "10.2.0.9|10.3.0.9" : "|10.3.0.9"
             #expect(self.endpoints() == ["api.default.dc1(10.1.0.1|\(far))"], "\(event)")
             let name: String = "api.default.dc1.internal.\(trustDomain)"
             let cluster: EnvoyCluster = try self.resources().read(.cluster, name, as: EnvoyCluster.self)
             let tls = try EnvoyUpstreamTlsContext(serializedBytes: cluster.transportSocket.typedConfig.value)
             #expect(self.short(tls.sni) == "api.default.\(datacenter)", "\(event)")
+            let others: [String] = try cluster.transportSocketMatches.map {
+                self.short(try EnvoyUpstreamTlsContext(serializedBytes: $0.transportSocket.typedConfig.value).sni)
+            }
+            #expect(others == (datacenter == "dc2" ? ["api.default.dc3"] : []), "\(event)")
         }
     }
 

@@ -108,7 +108,7 @@ import Xds
         let failover: String = #""Failover":{"*":{"Targets":[{"Peer":"east"},{"Peer":"west"}]}}"#
         try self.play(
             "peer east", "peer west", #"entry {"Kind":"service-resolver","Name":"api",\#(failover)}"#, "open 1 p")
-        #expect(try self.ways() == ["10.1.0.1 own", "10.2.0.9 east"])
+        #expect(try self.ways() == ["10.1.0.1 own", "10.2.0.9 east", "10.3.0.9 west"])
         try self.play("remove-node n1", "in east.peer remove-node n1")
         #expect(try self.ways() == ["10.3.0.9 west"])
         try self.play("delete-entry peering west")

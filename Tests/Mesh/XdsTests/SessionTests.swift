@@ -24,6 +24,26 @@ import Xds
     }
 }
 
+@Suite struct StartingSessionTests {
+    @Test(arguments: [EnvoyCluster.DiscoveryType.eds, .static, .strictDns], [EnvoyCluster.DiscoveryType.eds, .static])
+    func aClusterKeepsItsPhaseUntilEnvoyHasStarted(
+        first: EnvoyCluster.DiscoveryType, second: EnvoyCluster.DiscoveryType
+    ) throws {
+        var client = Client()
+        try client.ask(.cluster)
+        for (version, type) in [("1", first), ("2", second)] {
+            var (cluster, set) = (EnvoyCluster(), ResourceSet())
+            (cluster.type, cluster.altStatName) = (type, version)
+            set.insert(.cluster, try EncodedResource("db", cluster))
+            try client.step(.resources(set))
+            if version == "1" { try client.answer() }
+        }
+        #expect(client.letters == ((first == .eds) == (second == .eds) ? ["clusters db"] : []))
+        try client.ask(.listener)
+        #expect(client.letters.contains("clusters db"))
+    }
+}
+
 /// A client that behaves like Envoy, but does not use the configuration.
 struct Client {
     var session: AdsSession
@@ -105,7 +125,7 @@ private func resources(_ clusters: String, version: String = "1", rules: String 
     var set = ResourceSet()
     for name in clusters.map(String.init) {
         var cluster = EnvoyCluster()
-        cluster.name = name
+        (cluster.name, cluster.type) = (name, .eds)
         cluster.altStatName = version
         set.insert(.cluster, try EncodedResource(name, cluster))
         set.insert(.endpoint, try EncodedResource.endpoints(of: name, []))

@@ -10,14 +10,14 @@ struct NamedEndpoints {
     /// The names of the transport sockets.
     private(set) var otherNames: [String] = []
     /// True if one gateway is an endpoint of several targets. Envoy allows that only for endpoints that are a part of their cluster,
-    /// so each change of them closes its pooled connections. That is cheap only while gateways get the calls. Otherwise the gateway
+    /// so each change of them closes its pooled connections. That is cheap only while gateways get all calls. Otherwise the gateway
     /// counts for its first target alone.
     private(set) var repeatsGateways: Bool = false
 
     /// - Parameter last: the name stays while no endpoint needs one, because a changed cluster loses its connections.
     init(_ targets: [MeshCluster.Target], _ groups: [TargetEndpoints], after last: String?) {
         self.serverName = last
-        let mayRepeat: Bool = groups.first { !$0.own.isEmpty || !$0.gateways.isEmpty }?.gateways.isEmpty == false
+        let mayRepeat: Bool = groups.first { !$0.own.isEmpty || !$0.gateways.isEmpty }?.own.isEmpty == true
         var hasName: Bool = false
         var taken: Set<MeshInstance.Place> = []
         for (target, group) in zip(targets, groups) {

@@ -34,7 +34,11 @@ struct CatalogVisibility: Sendable {
             snapshot.hiddenClusters.insert(cluster.name)
             snapshot.problems.append(Self.problem(hiding: service))
         }
-        return snapshot
+        if snapshot.hiddenClusters.isDisjoint(with: facts.endpoints.keys) { return snapshot }
+        // A cluster with endpoints of its own would ignore its empty list.
+        for cluster in snapshot.hiddenClusters { facts.endpoints[cluster] = nil }
+        facts.hidden = []
+        return self.snapshot(facts, make)
     }
 
     /// The problems here have no `service`, so that callers who may not read it see them, too.

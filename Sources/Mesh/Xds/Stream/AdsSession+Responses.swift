@@ -1,4 +1,6 @@
+import EnvoyProtocol
 import Revocation
+import SwiftProtobuf
 
 extension AdsSession {
     /// All responses that may be sent now, at most one for each type.
@@ -106,6 +108,7 @@ extension AdsSession {
 
     /// True if the client has all clusters that the resource uses, and will still have them when the resource arrives.
     func isReady(_ kind: ResourceType, _ resource: EncodedResource) -> Bool {
+        if kind == .cluster, self.wouldStallStart(resource) { return false }
         if kind == .cluster || kind == .endpoint { return !self.awaitsRoutes(toEmpty: resource.name, kind) }
         guard kind == .filter || Self.usingClusters.contains(kind) else { return true }
         if kind == .route, self.routesAwaitingFilters.contains(resource.name) { return false }
@@ -113,6 +116,16 @@ extension AdsSession {
         let clusters = self[.cluster].held
         let leaving: Set<String> = self[.cluster].underway?.removed ?? []
         return resource.clusters.allSatisfy { clusters[$0] != nil && !leaving.contains($0) }
+    }
+
+    /// Envoy starts the clusters with discovered endpoints in a phase of their own, and then asks for listeners. It waits for ever
+    /// for a cluster that leaves its phase before that (`ClusterManagerInitHelper::addCluster`).
+    private func wouldStallStart(_ cluster: EncodedResource) -> Bool {
+        guard !self[.listener].isOpen, let held = self[.cluster].held[cluster.name] else { return false }
+        func isDiscovered(_ resource: EncodedResource) -> Bool {
+            (try? EnvoyCluster(serializedBytes: resource.message.resource.value))?.type == .eds
+        }
+        return isDiscovered(cluster) != (held.resource.map(isDiscovered) ?? true)
     }
 
     /// One write can take a cluster's last instance, and lead a route elsewhere. The route must then arrive first. The cluster's
