@@ -24,6 +24,9 @@ public final class AgentCallers: CallerDirectory {
     /// The wait for the next change at a server.
     private let following: Mutex<Task<Int, Never>?> = Mutex(nil)
 
+    /// All who wait in `catchUp` share one question.
+    private let catchingUp: Mutex<Task<Void, Never>?> = Mutex(nil)
+
     /// True while the configuration names a token that does not exist. Each new token may be that one.
     private let lacksOwnToken: Atomic<Bool> = Atomic(false)
 
@@ -154,7 +157,29 @@ public final class AgentCallers: CallerDirectory {
     }
 
     /// See `KnownCallers.noteChange(at:)`.
-    public func noteChange(at index: UInt64) { self.change { state, _ in state.noteChange(at: index) } }
+    public func noteChange(at index: UInt64) { self.state.withLock { $0.noteChange(at: index) } }
+
+    public var isBehindViews: Bool { self.state.withLock { $0.isBehindViews } }
+
+    public func catchUp() async {
+        // A question that is under way may be older than the caller's rows.
+        for _ in 0..<2 where self.isBehindViews {
+            let question: Task<Void, Never>? = self.catchingUp.withLock { task in
+                if task == nil { task = Task.detached { await self.askAboutShownChange() } }
+                return task
+            }
+            await question?.value
+        }
+    }
+
+    private func askAboutShownChange() async {
+        if let inquiry = self.state.withLock({ $0.nextCatchUp() }) {
+            let answer: PeerHTTPResponse? = try? await self.forwarder.forward(
+                inquiry.request, timeout: .milliseconds(500))
+            self.change { state, _ in state.caughtUp(inquiry, answer) }
+        }
+        self.catchingUp.withLock { $0 = nil }
+    }
 
     /// Nil unless the down policy extends the rights that are known.
     public var stored: StoredCallers? { self.state.withLock { $0.stored } }

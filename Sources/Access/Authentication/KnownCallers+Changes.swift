@@ -13,6 +13,8 @@ extension KnownCallers {
         /// The index of the last change that a server has reported, and the highest of all.
         var last: UInt64 = 0
         var newest: UInt64 = 0
+        /// The last change of any token's rights that a view has told of, and the last one that a server was asked about.
+        var shown: (index: UInt64, asked: UInt64) = (0, 0)
         /// All rights were right after this change, which was in this epoch.
         var checked: (index: UInt64, epoch: UInt64) = (0, 0)
         /// A server has compared all rights with its own in this epoch.
@@ -47,13 +49,15 @@ extension KnownCallers {
         let history: UInt64
         /// The number of tokens that a wait names.
         var named: Int = 0
+        /// See `nextCatchUp`.
+        var shown: UInt64 = 0
     }
 
     /// The request that waits for the next change.
     /// It must end with `heard` or `notHeard`.
     /// - Parameter ofAll: true to hear of new tokens, too.
     public mutating func nextChange(wait: Nanoseconds, ofAll: Bool = false) -> Inquiry {
-        let accessors: Set<String>? = ofAll ? nil : Set(self.proofs.map(\.accessor)).subtracting([""])
+        let accessors: Set<String>? = ofAll ? nil : self.accessors
         (self.changes.wait, self.changes.needsNewWait) = ((Followed(accessors: accessors), false), false)
         return Inquiry(
             request: CallerQuestions.change(after: self.changes.last, of: accessors, wait: wait),
@@ -70,6 +74,8 @@ extension KnownCallers {
     public mutating func notHeard() { self.changes.wait = nil }
 
     private var proofs: [TokenProof] { self.entries.values.compactMap(\.proof) + (self.stored?.proofs ?? []) }
+
+    private var accessors: Set<String> { Set(self.proofs.map(\.accessor)).subtracting([""]) }
 
     /// A server that holds the wait would have reported any change. So each renewal of the lease confirms the rights, too. The
     /// first one may have been sent before the wait.
@@ -97,7 +103,25 @@ extension KnownCallers {
     /// Some token has got other rights at this index, and a view is about to show later rows. The wait for the change may end
     /// later. The rows would then be shown with the old rights and with the new ones, under one index.
     public mutating func noteChange(at index: UInt64) {
-        guard index > self.changes.newest else { return }
+        self.changes.shown.index = max(self.changes.shown.index, index)
+    }
+
+    /// True while that change may be one of a known token.
+    public var isBehindViews: Bool { self.changes.shown.index > max(self.changes.shown.asked, self.changes.newest) }
+
+    /// The request that tells at once whether it is. It must end with `caughtUp`.
+    public func nextCatchUp() -> Inquiry? {
+        guard self.isBehindViews else { return nil }
+        return Inquiry(
+            request: CallerQuestions.change(after: self.changes.last, of: self.accessors, wait: .milliseconds(1)),
+            history: self.changes.history, shown: self.changes.shown.index)
+    }
+
+    /// - Parameter answer: nil if none came. Stale reads must go on without a server, so it is not asked again.
+    public mutating func caughtUp(_ inquiry: Inquiry, _ answer: PeerHTTPResponse?) {
+        guard inquiry.history == self.changes.history else { return }
+        self.changes.shown.asked = max(self.changes.shown.asked, inquiry.shown)
+        guard let index = answer.flatMap(CallerQuestions.index), index > self.changes.last else { return }
         self.beginEpoch(at: index)
         self.changes.needsNewWait = true
     }

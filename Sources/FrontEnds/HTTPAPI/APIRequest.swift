@@ -59,6 +59,8 @@ public struct APIRequest: Sendable {
     var plan: RequestPlan = .handler
     /// True if no server can serve `?merge-central-config`, so a view shows the proxies as they were registered.
     var skipsDefaults: Bool = false
+    /// How often this read was begun again, because its caller has got other rights.
+    var restarts: UInt8 = 0
     var phase: ReadPhase = .inTask
     /// The number that the client, or the agent that forwarded this write, has given it.
     public var number: RequestNumber?

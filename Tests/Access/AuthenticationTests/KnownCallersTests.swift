@@ -97,6 +97,12 @@ private final class Agent {
         _ = self.callers.heard(inquiry, answer, isNewMode: false)
     }
 
+    func caughtUp(_ inquiry: KnownCallers.Inquiry, index: UInt64?) {
+        var answer = PeerHTTPResponse()
+        (answer.status, answer.headers) = (200, [PeerHeader("X-Consul-Index", "\(index ?? 0)")])
+        self.callers.caughtUp(inquiry, index == nil ? nil : answer)
+    }
+
     /// An agent that has only the stored rights of this one, and no server.
     func restarted() -> Agent {
         let agent: Agent = .init(stored: self.callers.stored)
@@ -140,20 +146,19 @@ private let silence: Result<Caller, ClusterError> = .failure(.noServers)
         #expect(self.agent.callers.needsNewWait)
     }
 
-    @Test func aChangeThatComesWithAViewCountsOnceAndBeforeItsWaitEnds() throws {
+    /// The server says that the change concerns a known token, that it doesn't, or nothing.
+    @Test(arguments: [(9, "waits"), (5, "old"), (nil, "old")] as [(UInt64?, String)])
+    func aChangeThatComesWithAViewCostsOneQuestion(index: UInt64?, result: String) throws {
         self.agent.hear(change: 5)
         try self.agent.learn()
-        _ = self.agent.nextChange()
         self.agent.see(change: 5)
-        #expect(self.agent.use() == "old" && !self.agent.callers.needsNewWait)
+        #expect(self.agent.callers.nextCatchUp() == nil)
         self.agent.see(change: 9)
-        #expect(self.agent.callers.needsNewWait)
-        let question = try self.agent.ask()
-        #expect(question.since == 9)
-        self.agent.answer(question, rights("new"))
+        #expect(self.agent.callers.isBehindViews && self.agent.use() == "old")
+        self.agent.caughtUp(try #require(self.agent.callers.nextCatchUp()), index: index)
         self.agent.see(change: 9)
-        self.agent.hear(change: 9)
-        #expect(self.agent.use() == "new")
+        #expect(!self.agent.callers.isBehindViews && self.agent.use() == result)
+        #expect(self.agent.callers.needsNewWait == (result == "waits"))
     }
 
     @Test func renewalsConfirmTheTokensOfAnOpenWaitForHalfAnHour() throws {

@@ -54,7 +54,7 @@ import Units
             "GET /v1/internal/acl/caller?since=0",
             "GET /v1/internal/acl/caller?since=7 X-Consul-Token: t X-Serai-Client: 10.0.0.9",
             "PUT /v1/internal/acl/outdated?since=7&right-at=5",
-            "GET /v1/internal/acl/index?stale&index=7&wait=60s",
+            "GET /v1/internal/acl/index?stale&index=7&wait=60000ms",
         ]
         #expect(requests.map(Self.line) == released)
     }

@@ -22,7 +22,9 @@ import Views
             (token.id, token.secretHash) = (id, "\(registry.shownIndex)")
             try run(DocumentStore.putting(token.document))
         }
-        try run(.with { $0.setFeatureLevel.level = Registry.documentsLevel })
+        var level = LogCommand()
+        level.setFeatureLevel.level = Registry.documentsLevel
+        try run(level)
         try put(token: "first")
         _ = await cache.version(of: .nodes, in: registry)
         var (tokens, lastChange, earlier) = (["first"], registry.shownIndex, registry)

@@ -1,7 +1,8 @@
-# takes: 60 s
+# takes: 65 s
 """Readers at a client agent miss no change of their rights, and keep their prepared queries in an outage."""
 
 import concurrent.futures
+import itertools
 import signal
 import threading
 
@@ -78,6 +79,19 @@ def test_one_index_has_one_response_when_rights_and_a_list_change_together(clust
             reader.result()
     assert len(responses) > 10
     assert {index: texts for index, texts in responses.items() if len(texts) > 1} == {}
+
+
+def test_stale_reads_end_while_rights_keep_changing(cluster):
+    agent, server, token = cluster.agent(), cluster.any_server(), cluster.token(NODES)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        grant(server, token, f'{NODES}key "first" {{ policy = "read" }}')
+        assert agent.get("/v1/catalog/nodes", token=token)
+        paths = ("catalog/services?stale", "health/service/consul?cached", "catalog/nodes?stale&index=1&wait=1s")
+        reads = [pool.submit(agent.get, f"/v1/{path}", token=token) for path in paths]
+        rules = (f'{NODES}key "{number}" {{ policy = "read" }}' for number in itertools.count())
+        eventually(lambda: grant(server, token, next(rules)) or all(read.done() for read in reads), pause=0.1)
+        for read in reads:
+            read.result()
 
 
 def test_id_and_name_of_a_policy_must_agree(cluster):

@@ -38,14 +38,23 @@ public protocol CallerDirectory: AnyObject, Sendable {
     /// Returns when tokens, policies or roles may have changed, or when the time is over.
     /// - Parameter version: the last result, or 0.
     func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64
+
+    /// True if a view has rows from after a change of rights that this directory may not know yet.
+    var isBehindViews: Bool { get }
+
+    /// Learns of those changes. It takes one question to a server, and gives up after about a second.
+    func catchUp() async
 }
 
-// Only a client agent follows servers and stores rights. So the first four defaults are right for all other
+// Only a client agent follows servers and stores rights. So the first six defaults are right for all other
 // directories.
 extension CallerDirectory {
     public var modeOfServers: AccessMode? { nil }
     public var awaitsFirstServer: Bool { false }
 
+    public var isBehindViews: Bool { false }
+
+    public func catchUp() async {}
     public func store(_ token: String) {}
 
     public func findSoon(_ token: String) async throws(CallerFailure) -> Caller { try await self.find(token) }

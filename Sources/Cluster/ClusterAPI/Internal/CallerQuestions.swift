@@ -45,7 +45,7 @@ public enum CallerQuestions {
     public static func change(after index: UInt64, of accessors: Set<String>? = nil, wait: Nanoseconds)
         -> PeerHTTPRequest
     {
-        let target: String = "\(NodePath.accessIndex)?stale&index=\(index)&wait=\(wait.rawValue / 1_000_000_000)s"
+        let target: String = "\(NodePath.accessIndex)?stale&index=\(index)&wait=\(wait.rawValue / 1_000_000)ms"
         guard let accessors else { return PeerHTTPRequest("GET", target) }
         return PeerHTTPRequest(
             "GET", "\(target)&\(Self.only)", body: Array(accessors.sorted().joined(separator: "\n").utf8))

@@ -14,18 +14,24 @@ extension HTTPAPI {
     /// the client gets a refusal, or what it may see now. A stream is cut off, in either direction.
     func handle(_ request: APIRequest, by route: Route) async throws(APIError) -> APIResponse {
         // A view can get rows from after a change of the caller's rights while any read waits for it.
-        guard request.mayWait || request.source.isView && !request.caller.isUnlimited,
-            let watch = self.watchToken(of: request)
+        let needsRights: Bool = request.source.isView && !request.caller.isUnlimited
+        guard request.mayWait || needsRights, let watch = self.watchToken(of: request)
         else {
             guard let body = request.stream else {
-                return self.endingWithToken(try await route.handler(self, request), request, route)
+                let response: APIResponse = try await route.handler(self, request)
+                if self.hasNewerRights(request) { return try await self.answerByRoute(request.withoutWait()) }
+                return self.endingWithToken(response, request, route)
             }
             var request = request
             request.stream = self.endingWithToken(body, request, route)
             return self.endingWithToken(try await route.handler(self, request), request, route)
         }
         let result = await watch.run { () -> Result<APIResponse, APIError> in
-            do throws(APIError) { return .success(try await route.handler(self, request)) } catch {
+            do throws(APIError) {
+                let response: APIResponse = try await route.handler(self, request)
+                if needsRights { await self.callers.catchUp() }
+                return .success(response)
+            } catch {
                 return .failure(error)
             }
         }
@@ -35,6 +41,16 @@ extension HTTPAPI {
         // The other datacenter may still have a token that has just ended here.
         if request.plan == .datacenterView { again.identified = try await self.identify(again) }
         return try await self.answerByRoute(again)
+    }
+
+    /// True if a list may have rows from after a change of its caller's rights. The same index would then have two responses.
+    func hasNewerRights(_ request: APIRequest) -> Bool {
+        guard !request.caller.isUnlimited, request.caller !== Caller.nobody, !request.mayChange, request.restarts < 2,
+            self.isList(request)
+        else {
+            return false
+        }
+        return self.callers.known(request.token)?.rightsIndex ?? 0 > request.caller.rightsIndex
     }
 
     /// Nil if no token can end for this request.
@@ -95,7 +111,7 @@ extension APIRequest {
     fileprivate func withoutWait() throws(APIError) -> APIRequest {
         var request = try self.asking(with: self.query.parameters.filter { !Self.waitParameters.contains($0.name) })
         if request.phase.allowsParking { request.phase = .parkable }
-        request.source = .server
+        (request.source, request.restarts) = (.server, min(self.restarts + 1, 2))
         (request.caller, request.homeCaller) = (.nobody, nil)
         if request.readsFarView { request.plan = .handler }
         return request

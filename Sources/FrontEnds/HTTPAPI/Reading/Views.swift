@@ -88,7 +88,8 @@ extension APIRequest {
 extension HTTPAPI {
     /// For a request whose plan names a view. Without that view, the request costs more time, and gets no error.
     func answerFromView(_ request: APIRequest, _ route: Route) async throws(APIError) -> APIResponse {
-        guard let found = await self.topicView(for: request, route) else {
+        // Rights that keep changing would make a read begin again for ever.
+        guard request.restarts < 2, let found = await self.topicView(for: request, route) else {
             return try await self.revalidate(request, route)
         }
         if self.mayLackChanges(found.view, for: request) {
@@ -156,7 +157,8 @@ extension HTTPAPI {
     func readyView(for request: APIRequest, _ route: Route) -> (topic: ViewTopic, view: TopicView)? {
         if request.mergesDefaults { return nil }
         guard let topic = self.topic(for: request, route), let found = self.cluster.readyView(of: topic),
-            request.accepts(found), !self.mayLackChanges(found, for: request), self.hasSameRights(request)
+            request.accepts(found), !self.mayLackChanges(found, for: request),
+            request.caller.isUnlimited || !self.callers.isBehindViews, self.hasSameRights(request)
         else { return nil }
         return (topic, found)
     }

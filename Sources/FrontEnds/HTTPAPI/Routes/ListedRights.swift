@@ -49,15 +49,17 @@ extension HTTPAPI {
     /// The lowest index of an answer to the request. A list changes with its caller's rights, too. A single record keeps its own
     /// index, which clients use for `?cas`. The indexes of another datacenter can't be compared with ours.
     func rightsIndex(of request: APIRequest) -> UInt64 {
-        guard request.caller.rightsIndex > 0, !request.readsFarView, let route = request.route else { return 0 }
-        let isList: Bool =
-            switch route.subject {
-            case .acl, .query, .intention: true
-            case .config: route.lists?.find(self, request).isEmpty == false
-            case .key: route.lists != nil || request.query.has("recurse") || request.query.has("keys")
-            case .session, .service, .node, .event, .operator, .status, .agent: route.lists != nil
-            }
-        return isList ? request.caller.rightsIndex : 0
+        request.caller.rightsIndex > 0 && self.isList(request) ? request.caller.rightsIndex : 0
+    }
+
+    func isList(_ request: APIRequest) -> Bool {
+        guard !request.readsFarView, let route = request.route else { return false }
+        return switch route.subject {
+        case .acl, .query, .intention: true
+        case .config: route.lists?.find(self, request).isEmpty == false
+        case .key: route.lists != nil || request.query.has("recurse") || request.query.has("keys")
+        case .session, .service, .node, .event, .operator, .status, .agent: route.lists != nil
+        }
     }
 
     /// Records what a request asks for and is allowed to get.

@@ -113,17 +113,19 @@ extension HTTPAPI {
         switch found {
         case .failure(let error): finish(APIError(error).response)
         case .success(let view):
-            if let response = self.cachedAnswer(list.key, list.headerRules, request, list.options, view) {
+            let isOutdated: Bool = self.hasNewerRights(request)
+            if !isOutdated, let response = self.cachedAnswer(list.key, list.headerRules, request, list.options, view) {
                 self.settings.fastPathCounts?.note(.cachedAnswer)
                 return finish(response)
             }
             // The list has changed. Writing it may take longer.
             Task(executorPreference: self.executor(for: request)) {
                 var request = request
-                request.phase = .prefetched(view)
+                request.phase = isOutdated ? .inTask : .prefetched(view)
                 let response: APIResponse
                 do throws(APIError) {
-                    response = self.reserving(try await route.handler(self, request), of: request)
+                    response = self.reserving(
+                        try await isOutdated ? self.answerByRoute(request) : route.handler(self, request), of: request)
                 } catch {
                     response = error.response
                 }

@@ -177,7 +177,11 @@ final class AgentProcess: @unchecked Sendable {
         case .changed: break
         case .rightsChanged(let index):
             self.callers.noteChange(at: index)
-            self.noteRights()
+            guard let inquiry = self.callers.nextCatchUp() else { break }
+            self.forward(inquiry.request, until: self.now + .milliseconds(500)) { reply in
+                self.callers.caughtUp(inquiry, reply)
+                self.noteRights()
+            }
         case .refused(let topic, let error): self.fleet.fail("I25", "a server refuses \(topic.text): \(error)")
         case .save(let time):
             self.saveGeneration += 1
