@@ -171,6 +171,8 @@ def test_doctor_finds_the_old_machines_of_servers_that_have_moved(cluster):
 
 
 def test_an_agent_reports_that_all_servers_have_gone_back(cluster):
+    # The last image may have an entry that was committed after the others were taken.
+    cluster.expect("the leader lacks writes")
     for server in cluster.servers:
         take_image(server)
     for number in range(50):
