@@ -22,9 +22,11 @@ def test_the_mesh_does_what_its_entries_say(mesh, folder, capsys):
     with contextlib.ExitStack() as stack, capsys.disabled():
         providers = {name: stack.enter_context(IdentityProvider(folder / name)) for name in PROVIDERS}
         real = Deployment(mesh, providers, folder)
-        failed = Search(real).run()
+        search = Search(real)
+        failed = search.run()
         real.write(BASE)
     assert not failed, "the output above has the case of each of these seeds"
+    assert search.counts["cases"] < 10 or search.counts["calls around a failure"]
 
 
 def test_the_helm_chart_has_the_envoy_of_this_search():

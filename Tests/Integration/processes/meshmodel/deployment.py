@@ -9,6 +9,7 @@ import pathlib
 import queue
 import re
 import select
+import socket
 import threading
 import time
 from collections.abc import Iterator, Mapping
@@ -36,6 +37,7 @@ from .world import (
     Block,
     Call,
     Entries,
+    Failure,
     Outcome,
 )  # fmt: skip
 
@@ -62,6 +64,9 @@ class Deployment:
         self.ports: dict[int, str] = {}
         #: The port at which each instance is registered.
         self.own_ports: dict[str, int] = {}
+        self.programs: dict[str, Workload] = {}
+        #: The open connections of each program.
+        self.connections: dict[str, set[socket.socket]] = {id: set() for id in INSTANCES}
         #: The instances with a running sidecar.
         self.meshed: list[Instance] = []
         self.sidecar_tokens: dict[str, Token] = {}
@@ -109,7 +114,8 @@ class Deployment:
             mesh.redirect(self.caller)
         mesh.gateway("api", GATEWAY)
         mesh.gateway("ingress", INGRESS)
-        mesh.gateway("terminating", EXIT, services=["ext"]).wait()
+        self.exit = mesh.gateway("terminating", EXIT, services=["ext"])
+        self.exit.wait()
         mesh.healthy("ext")
         eventually(self.streams, lambda found: len(found) == len(mesh.processes), what="all Envoys are connected")
 
@@ -179,6 +185,14 @@ class Deployment:
         real = self
 
         class Holder(Handler):
+            def setup(self) -> None:
+                real.connections[id].add(self.request)
+                super().setup()
+
+            def finish(self) -> None:
+                real.connections[id].discard(self.request)
+                super().finish()
+
             def handle(self) -> None:
                 if not (real.is_holding and INSTANCES[id].service == "db"):
                     super().handle()
@@ -203,6 +217,7 @@ class Deployment:
 
         assert workload.server
         workload.server.RequestHandlerClass = Holder
+        self.programs[id] = workload
         return workload
 
     @contextlib.contextmanager
@@ -229,6 +244,34 @@ class Deployment:
                 instance.envoy.process.kill()
                 self.start_sidecar(instance)
             eventually(self.streams, lambda found: len(found) == count, what="all Envoys are connected")
+
+    # Failures
+
+    @contextlib.contextmanager
+    def failing(self, failure: Failure) -> Iterator[None]:
+        """A request on a connection that is just closing may get a reset, so this waits until those are gone."""
+        id, count = failure.instance, len(self.streams())
+        instance = next((one for one in self.meshed if one.id == id), None)
+        if instance and failure.is_of_sidecar:
+            instance.envoy.process.kill()
+            eventually(self.streams, lambda found: len(found) < count, what="the sidecar has ended")
+        else:
+            self.programs[id].stop()
+            for connection in list(self.connections[id]):
+                with contextlib.suppress(OSError):
+                    connection.shutdown(socket.SHUT_RDWR)
+            envoy, cluster = (instance.envoy, "local_app") if instance else (self.exit, ".consul")
+            eventually(lambda: not envoy.stat(f"{cluster}.upstream_cx_active"), what="the connections are closed")
+        self.settle()
+        try:
+            yield
+        finally:
+            if instance and failure.is_of_sidecar:
+                self.start_sidecar(instance)
+                instance.envoy.wait()
+            else:
+                self.programs[id].start()
+                self.able_to_hold(id, self.programs[id])
 
     # Calls
 

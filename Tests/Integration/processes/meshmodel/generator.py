@@ -29,6 +29,7 @@ from .world import (
     Block,
     Call,
     Entries,
+    Failure,
     Revocation,
 )  # fmt: skip
 
@@ -385,6 +386,10 @@ class Generator:
     def revocation(self, pairs: list[tuple[str, str]]) -> Revocation:
         source, service = self.one(*sorted(set(pairs)))
         return Revocation(source, service, ends_tokens=bool(self.maybe(0.4, True)))
+
+    def failure(self, instances: list[str]) -> Failure:
+        instance = self.other_dice.choice(instances)
+        return Failure(instance, is_of_sidecar=INSTANCES[instance].service != "ext" and self.other_dice.random() < 0.4)
 
     def for_transparent_proxy(self, entries: Entries) -> Entries:
         """Only `ext` may be dialed directly: the other instances would each need a machine."""

@@ -49,6 +49,10 @@ class Way(NamedTuple):
 
     share: float
     outcomes: set[Outcome]
+    #: The instances of its target and of its failover targets.
+    meant: frozenset[str] = frozenset()
+    #: True if each of them admits the call, and the route leaves the number of attempts to the mesh.
+    may_move: bool = False
 
 
 # The discovery chain
@@ -184,7 +188,10 @@ def forwarded(near: Entries, far: Entries, route: Route, call: Call, asked: tupl
             one._replace(asked=asked + one.asked, mark=mark if one.status == 200 else "")
             for one in attempts(far, groups(near, leg), route, sent)
         }
-        ways.append(Way(leg.share, outcomes))
+        meant = frozenset(instance for group in groups(near, leg) for instance in group)
+        has_retries = any(route.retries.get(name) for name in ("NumRetries", "RetryOn", "RetryOnStatusCodes"))
+        is_admitted = all(received(far, instance, sent).arrivals for instance in meant)
+        ways.append(Way(leg.share, outcomes, meant, is_admitted and not has_retries))
     return ways or ends(503, asked)
 
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from harness import Failed
 from harness.waiting import SEED
 
-from . import checks, model, streams
+from . import checks, failures, model, streams
 from .checks import Check, Difference
 from .deployment import BASE, Deployment, Refused
 from .generator import Generator
@@ -84,7 +84,12 @@ class Search:
         for _ in range(CHANGES):
             entries = generator.change(entries)
             failure = failure or self.change(entries, calls) or self.compare(checks.envoys, calls)
-        return failure or self.revoke(generator, calls)
+        return failure or self.fail_instance(generator, calls) or self.revoke(generator, calls)
+
+    def fail_instance(self, generator: Generator, calls: list[Call]) -> str:
+        found, moved = failures.during_failure(self.real, calls, generator.failure)
+        self.counts["calls around a failure"] += moved
+        return report(found, self.real.entries) if found else ""
 
     def revoke(self, generator: Generator, calls: list[Call]) -> str:
         before = dict(self.real.entries)

@@ -124,6 +124,14 @@ class Revocation(NamedTuple):
         return {**entries, key: {**old, "Sources": [*others, {"Name": self.source, "Action": "deny"}]}}
 
 
+class Failure(NamedTuple):
+    """No check notices it, so the instance stays in the catalog."""
+
+    instance: str
+    #: Otherwise its program stops.
+    is_of_sidecar: bool
+
+
 def at(block: Any, *names: str) -> Any:
     """The value at a path. As in Consul's structs, a zero is the same as nothing: both give an empty block."""
     for name in names:
