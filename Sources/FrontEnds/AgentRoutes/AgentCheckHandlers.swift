@@ -37,9 +37,8 @@ struct AgentCheckHandlers {
     func register(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var warnings: [String] = []
         var definition = try request.decode { json throws(JSONError) in
-            let ignored = IgnoredFields(in: json, .check)
-            warnings = ignored.warnings
-            let definition: CheckDefinition = try DefinitionDecoder.check(ignored.remainder)
+            RegistrationPart.check.findUnread(in: json, &warnings)
+            let definition: CheckDefinition = try DefinitionDecoder.check(json)
             try DroppedChecks.refuse(inCheck: json)
             return definition
         }

@@ -76,9 +76,8 @@ struct AgentServiceHandlers {
     func register(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var warnings: [String] = []
         var definition = try request.decode { json throws(JSONError) in
-            let ignored = IgnoredFields(in: json, .service)
-            warnings = ignored.warnings
-            let definition: ServiceDefinition = try DefinitionDecoder.service(ignored.remainder)
+            RegistrationPart.service.findUnread(in: json, &warnings)
+            let definition: ServiceDefinition = try DefinitionDecoder.service(json)
             try DroppedChecks.refuse(inService: json)
             return definition
         }

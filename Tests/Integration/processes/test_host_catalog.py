@@ -124,10 +124,8 @@ def test_an_http_check_expects_statuses_and_a_text(cluster, url):
     eventually(lambda: checks(agent, "shop"), lambda found: found == wanted)
     assert "without the expected text" in agent.get("/v1/agent/checks")["case-6"]["Output"]
     for wrong in ("2xx", "99", "300-200", "200,", "200-300-400"):
-        agent.put("/v1/agent/check/register", defined[0] | {"Name": "x", "CheckID": "x", "ExpectedStatus": wrong})
-        eventually(lambda: agent.get("/v1/agent/checks")["x"]["Status"] == "passing")
-        agent.put("/v1/agent/check/deregister/x")
-    eventually(lambda: len(agent.logged("ExpectedStatus has no effect: it must be statuses")) == 1)
+        answer = agent.ask("/v1/agent/check/register", "PUT", defined[0] | {"Name": "x", "ExpectedStatus": wrong})
+        assert answer.status == 400 and "ExpectedStatus must be statuses" in answer.text
     agent.put("/v1/agent/service/deregister/shop")
 
 

@@ -9,15 +9,18 @@ NODE = {"Node": "outside", "Address": "192.0.2.1"}
 
 
 @pytest.mark.parametrize("field", ["ExpectedStatus", "expected_body"])
-def test_an_unusable_expectation_is_only_a_warning(cluster, field):
+def test_an_unusable_expectation_is_refused_by_name(cluster, field):
     agent = cluster.agent()
-    for value in (200, "200", "x" * 300, True, {"a": 1}, [None]):
+    for value in (200, "200", "x" * 300, True, {"a": 1}):
         check = {"Name": "up", "TTL": "1h", field: value}
-        agent.put("/v1/agent/check/register", check)
-        agent.put("/v1/agent/service/register", {"Name": "web", "Checks": [check]})
-        agent.put("/v1/catalog/register", NODE | {"Check": {"Name": "up", "Definition": {field: value}}})
-    assert len(agent.get("/v1/health/checks/web")) == 1
-    eventually(lambda: agent.logged(f"{field} has no effect: it is only for HTTP checks"))
+        for kind, body in (("check", check), ("service", {"Name": "web", "Checks": [check]})):
+            answer = agent.ask(f"/v1/agent/{kind}/register", "PUT", body)
+            assert answer.status == 400 and "expected" in answer.text.lower(), answer
+    assert not agent.get("/v1/agent/checks")
+    # A client that writes all fields of its struct sends an empty one.
+    for empty in ("", None):
+        agent.put("/v1/agent/check/register", {"Name": "up", "TTL": "1h", field: empty})
+    agent.put("/v1/agent/check/deregister/up")
 
 
 def test_fields_that_drop_no_check_are_accepted(cluster):

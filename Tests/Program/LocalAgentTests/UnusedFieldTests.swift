@@ -48,7 +48,9 @@ import Testing
         for (part, names) in tables {
             func warnings(_ name: String, _ values: String...) -> String {
                 let fields = values.map { JSONValue.Field(name: name, value: .string($0)) }
-                return IgnoredFields(in: .object(fields), part).warnings.joined()
+                var found: [String] = []
+                part.findUnread(in: .object(fields), &found)
+                return found.joined()
             }
             for name in names {
                 #expect(!warnings(name, "a").contains("no such field"), "\(name)")

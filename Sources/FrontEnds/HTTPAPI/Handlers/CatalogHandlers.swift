@@ -17,9 +17,8 @@ enum CatalogHandlers {
         var warnings: [String] = []
         var register = try request.decode { json throws(JSONError) in
             ttl = try JSONFields(json, type: "structs.RegisterRequest").string("TTL")
-            let ignored = IgnoredFields(in: json, .catalog)
-            warnings = ignored.warnings
-            return try self.decodeRegister(ignored.remainder, datacenter: datacenter)
+            RegistrationPart.catalog.findUnread(in: json, &warnings)
+            return try self.decodeRegister(json, datacenter: datacenter)
         }
         try self.check(register, datacenter: datacenter)
         var checkIDs: Set<String> = []
