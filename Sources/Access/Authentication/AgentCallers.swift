@@ -175,7 +175,7 @@ public final class AgentCallers: CallerDirectory {
     private func askAboutShownChange() async {
         if let inquiry = self.state.withLock({ $0.nextCatchUp() }) {
             let answer: PeerHTTPResponse? = try? await self.forwarder.forward(
-                inquiry.request, timeout: .milliseconds(500))
+                inquiry.request, timeout: KnownCallers.askingTime)
             self.change { state, _ in state.caughtUp(inquiry, answer) }
         }
         self.catchingUp.withLock { $0 = nil }

@@ -42,7 +42,7 @@ public protocol CallerDirectory: AnyObject, Sendable {
     /// True if a view has rows from after a change of rights that this directory may not know yet.
     var isBehindViews: Bool { get }
 
-    /// Learns of those changes. It takes one question to a server, and gives up after about a second.
+    /// Learns of those changes. It takes one question to a server, and gives up if that gets no answer.
     func catchUp() async
 }
 
