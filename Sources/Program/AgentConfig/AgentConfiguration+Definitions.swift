@@ -109,9 +109,9 @@ extension AgentConfiguration {
             let why: String = "the type \(watch.kind.rawValue) works only in the agent's own datacenter"
             throw .invalid(key: "watches.datacenter", why: why, place: definition.place)
         }
-        for name in watch.unusedParameters {
-            self.warnings.append(
-                "\(definition.place): watches.\(name) has no effect with the type \(watch.kind.rawValue)")
+        if let name = watch.unusedParameters.first {
+            let why: String = "the type \(watch.kind.rawValue) can't use it: remove it, or choose another type"
+            throw .invalid(key: "watches.\(name)", why: why, place: definition.place)
         }
         self.watches.append(watch)
     }

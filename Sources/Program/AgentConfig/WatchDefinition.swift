@@ -145,9 +145,7 @@ public struct WatchDefinition: Sendable, Equatable {
         case .agentService:
             path = "/v1/agent/service/" + PercentEncoding.of(self.serviceID)
         }
-        if !self.expression.isEmpty, !self.unusedParameters.contains("filter") {
-            query.append(("filter", self.expression))
-        }
+        if !self.expression.isEmpty { query.append(("filter", self.expression)) }
         if !self.datacenter.isEmpty { query.append(("dc", self.datacenter)) }
         if self.isStale { query.append(("stale", nil)) }
         let text = query.map { name, value in name + (value.map { "=" + PercentEncoding.of($0) } ?? "") }

@@ -90,7 +90,7 @@ public struct Serai: AsyncParsableCommand {
         do {
             let words: [String] = Arguments.normalised(arguments)
             var command = try parseAsRoot(words)
-            for warning in FlagCondition.warnings(for: words) { Output.error("Warning: \(warning)") }
+            for warning in try FlagCondition.warnings(for: words) { Output.error("Warning: \(warning)") }
             if var waiting = command as? any AsyncParsableCommand {
                 try await waiting.run()
             } else {

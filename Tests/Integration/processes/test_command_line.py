@@ -44,6 +44,8 @@ def test_keys():
     assert "Session          -\n" in expect("kv get -detailed a/c", beginning("CreateIndex      "))
     fails("kv put -cas -modify-index=1 a/b x", "Error! Did not write to a/b: CAS failed\n")
     fails("kv put -cas a/b x", "Must specify -modify-index with -cas!\n")
+    fails("kv put -modify-index=1 a/b x", "Cannot specify -modify-index without -cas!\n")
+    fails("kv delete -cas=false -modify-index=1 a/b", "Cannot specify -modify-index without -cas!\n")
     expect("kv delete nope", "Success! Deleted key: nope\n")
     expect("kv delete -recurse a", "Success! Deleted keys with prefix: a\n")
 

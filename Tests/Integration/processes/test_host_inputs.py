@@ -56,7 +56,7 @@ def test_a_field_without_effect_is_named(cluster, path, body, named):
 
 def test_commands_print_the_warnings(cluster, folder):
     agent, check = cluster.agent(), {"name": "slow", "ttl": "1h", "timeout": "1s"}
-    assert "-modify-index has no effect without -cas" in agent.serai("kv", "put", "-modify-index=1", "a").stderr
+    assert "-session has no effect without -acquire" in agent.serai("kv", "put", "-session=1", "a").stderr
     (folder / "b.json").write_text(json.dumps({"service": {"name": "b", "check": check}}))
     assert "Timeout has no effect on ttl checks" in agent.serai("services", "register", folder / "b.json").stderr
     agent.config["check"] = check | {"service_id": "missing"}

@@ -68,11 +68,15 @@ def test_a_handler_inherits_no_file_or_socket(cluster, folder):
     assert eventually(lambda: seen.exists() and seen.read_text().split()) == ["0", "1", "2", "3"]
 
 
-def test_a_watch_of_checks_follows_its_tags_and_names_a_flag_without_effect(cluster):
+def test_a_watch_of_checks_follows_its_tags_and_refuses_a_flag_without_effect(cluster):
     agent, tag = cluster.agent(), 'a "b" \\'
     for name, tags in {"cart": [tag, "x"], "db": ["x"]}.items():
         agent.put("/v1/agent/service/register", {"Name": name, "Tags": tags, "Check": {"TTL": "1h"}})
-    flags = ["-type=checks", "-state=critical", f"-tag={tag}", "-tag=x", '-filter=Name != "" or Name == ""', "-key=k"]
+    flags = ["-type=checks", "-state=critical", f"-tag={tag}", "-tag=x", '-filter=Name != "" or Name == ""']
     result = agent.serai("watch", *flags)
     assert [check["ServiceName"] for check in json.loads(result.stdout)] == ["cart"]
-    assert result.stderr.strip() == "Warning: -key has no effect with -type checks"
+    refused = agent.serai("watch", *flags, "-key=k", check=False)
+    assert (refused.returncode, refused.stdout) == (1, "") and "-type checks can't use -key" in refused.stderr
+    watch = 'watches { type = "services", tag = "x", args = ["true"] }'
+    refused = agent.serai("agent", "-dev", "-hcl", watch, check=False)
+    assert refused.returncode and "watches.tag" in refused.stderr and "can't use it" in refused.stderr

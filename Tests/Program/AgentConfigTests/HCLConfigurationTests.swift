@@ -126,7 +126,7 @@ struct HCLConfigurationTests {
         #expect(warnings.allSatisfy { $0.contains("check one") && $0.contains("a.hcl") && $0.contains("b.hcl") })
     }
 
-    @Test func eachParameterOfAWatchChangesItsRequestOrIsRemarkedOn() throws {
+    @Test func eachParameterOfAWatchChangesItsRequestOrIsRefused() throws {
         let needed = [
             "key": "key", "keyprefix": "prefix", "services": "", "nodes": "", "service": "service", "checks": "",
             "event": "", "connect_roots": "", "connect_leaf": "service", "agent_service": "service_id",
@@ -141,9 +141,12 @@ struct HCLConfigurationTests {
             #expect(plain.warnings.isEmpty)
             for name in ["key", "prefix", "service", "service_id", "tag", "passingonly", "state", "name", "filter"]
             where name != own {
-                let other = try made(name + (name == "passingonly" ? " = true" : #" = "critical""#))
-                let isRemarked = other.warnings.contains { $0.contains("watches.\(name) has no effect") }
-                #expect(isRemarked == (other.watches[0].target == plain.watches[0].target), "\(type) with \(name)")
+                let other = Result { try made(name + (name == "passingonly" ? " = true" : #" = "critical""#)) }
+                switch other {
+                case .success(let other):
+                    #expect(other.watches[0].target != plain.watches[0].target, "\(type) with \(name)")
+                case .failure(let error): #expect("\(error)".contains("watches.\(name): the type \(type) can't use it"))
+                }
             }
         }
     }

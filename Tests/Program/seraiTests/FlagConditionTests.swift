@@ -9,10 +9,14 @@ struct FlagConditionTests {
             let words = Arguments.normalised(condition.command + flags.map { "-\($0)=1" })
             // The command must have these flags. Some commands also need an argument.
             _ = try (try? Serai.parseAsRoot(words)) ?? Serai.parseAsRoot(words + ["a"])
-            return FlagCondition.warnings(for: words)
+            return try FlagCondition.warnings(for: words)
         }
         for flag in condition.flags {
-            #expect(try warnings([flag]).count == min(1, condition.needed.count))
+            if condition.isGuard {
+                #expect(throws: CommandFailure.self) { try warnings([flag]) }
+            } else {
+                #expect(try warnings([flag]).count == min(1, condition.needed.count))
+            }
             for other in condition.needed { #expect(try warnings([flag, other]) == []) }
             for other in condition.overriding {
                 #expect(try warnings([flag, other]) == ["-\(flag) has no effect beside -\(other)"])
@@ -20,7 +24,7 @@ struct FlagConditionTests {
         }
     }
 
-    @Test func dataIsNoFlag() {
-        #expect(FlagCondition.warnings(for: Arguments.normalised(["kv", "put", "key", "--session"])) == [])
+    @Test func dataIsNoFlag() throws {
+        #expect(try FlagCondition.warnings(for: Arguments.normalised(["kv", "put", "key", "--session"])) == [])
     }
 }

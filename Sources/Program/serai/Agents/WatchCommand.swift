@@ -117,9 +117,9 @@ struct WatchCommand: AsyncParsableCommand {
         definition.name = self.name
         definition.filter = self.filter
         if let complaint = definition.complaint { throw CommandFailure(complaint) }
-        for name in definition.unusedParameters {
-            Output.error(
-                "Warning: -\(name == "service_id" ? "service-id" : name) has no effect with -type \(self.type)")
+        if let name = definition.unusedParameters.first {
+            let flag: String = name == "service_id" ? "service-id" : name
+            throw CommandFailure("Error! -type \(self.type) can't use -\(flag): remove it, or choose another type")
         }
         return definition
     }
