@@ -42,7 +42,8 @@ extension ClusterError {
 extension Server {
     /// The folder whose disk is full, or nil.
     var fullFolder: String? {
-        self.storageLoop.isWithoutRoom.load(ordering: .relaxed) ? self.settings.dataDirectory : nil
+        let isFull: Bool = self.storageLoop.isWithoutRoom.load(ordering: .relaxed) || self.snapshotLoop.isWithoutRoom
+        return isFull ? self.settings.dataDirectory : nil
     }
 
     /// Returns this server if its disk is full, and the members that report the same within half a second. The members

@@ -43,7 +43,10 @@ extension Erasure {
 
     /// The index of the last order. Nil if there is none.
     public static func last(in state: Registry, ofCluster cluster: String) -> UInt64? {
-        Self.orders(in: state, ofCluster: cluster).map(\.modifyIndex).max()
+        // 0.6.0 has deleted each order at once. Its index still tells how far the log may have the values.
+        let deleted: UInt64 = state.documentIndex(Self.kind)
+        return deleted > state.restoreIndex
+            ? deleted : Self.orders(in: state, ofCluster: cluster).map(\.modifyIndex).max()
     }
 
     /// The orders after an index, as one. Nil if the state may have dropped some of them.

@@ -82,6 +82,17 @@ final class Eraser: Sendable {
         }
         try await self.server.removeTracesFromJournal()
         try await Self.blocking { try self.removeCopies() }
+        // An order of 0.6.0 has left no names, so the earlier states could not be cleaned.
+        if !present.documents(Erasure.kind).value.isEmpty {
+            try await self.eraseFormerStates(after: since, through: order, in: present)
+        }
+        try await Self.blocking {
+            try OpenFile.replace(self.record, by: Array("\(order)".utf8), via: self.record + ".tmp")
+        }
+        self.logger.info("erased values are gone from the files of this server", metadata: ["index": "\(order)"])
+    }
+
+    private func eraseFormerStates(after since: UInt64, through order: UInt64, in present: Registry) async throws {
         var deleted: [String] = []
         for occasion in [FormerStates.Occasion.restore, .replacement] {
             var states = FormerStates(self.server, in: self.dataDirectory)
@@ -93,10 +104,6 @@ final class Eraser: Sendable {
             self.logger.warning(
                 "an earlier state is deleted, because it may have erased values", metadata: ["file": "\(path)"])
         }
-        try await Self.blocking {
-            try OpenFile.replace(self.record, by: Array("\(order)".utf8), via: self.record + ".tmp")
-        }
-        self.logger.info("erased values are gone from the files of this server", metadata: ["index": "\(order)"])
     }
 
     /// Removes the damaged files that were kept for a look.

@@ -1,4 +1,4 @@
-# takes: 130 s
+# takes: 150 s
 # needs: previous
 # root: it mounts a small disk
 """An erased value is gone from each file of each server."""
@@ -8,6 +8,7 @@ import gzip
 import os
 import pathlib
 import random
+import shutil
 import zlib
 
 import backups
@@ -31,6 +32,13 @@ def files_with(node, text):
     # `rglob` fails if a running server removes a folder.
     files = [pathlib.Path(place, name) for place, _, names in os.walk(node.data) for name in names]
     return [str(file.relative_to(node.data)) for file in files if has(file)]
+
+
+def leave_free(node, mebibytes):
+    (node.data / "other").unlink(missing_ok=True)
+    disk = os.statvfs(node.data)
+    with open(node.data / "other", "wb") as file:
+        os.posix_fallocate(file.fileno(), 0, disk.f_bavail * disk.f_frsize - (mebibytes << 20))
 
 
 def test_running_servers_lose_it_at_once_and_the_others_when_they_start(folder):
@@ -195,6 +203,27 @@ def test_a_value_in_the_result_of_a_transaction_is_erased(folder, is_upgraded):
         assert agent.put("/v1/kv/other", "1")
 
 
+def test_an_erasure_of_the_previous_version_reaches_the_log_after_the_upgrade(folder):
+    cluster = Cluster(folder, PRODUCTION.sized(1, 0))
+    server = cluster.servers[0]
+    server.program = [find_previous()]
+    with cluster:
+        for value in (SECRET, "new"):
+            server.put("/v1/kv/password", value)
+        server.delete("/v1/operator/journal/history?key=password")
+        server.stop()
+        assert files_with(server, SECRET)
+        former = shutil.copytree(server.data / "raft", server.data / "raft.before-recovery-1")
+        server.program = [SERAI]
+        server.start()
+        eventually((server.data / "raft/erased-values").exists)
+        # Nobody has asked this version to give up the way back from a recovery.
+        assert {pathlib.Path(file).parts[0] for file in files_with(server, SECRET)} == {former.name}
+        server.serai("kv", "history", "-erase", "password")
+        assert files_with(server, SECRET) == []
+        assert server.ask("/v1/kv/password?raw").text == "new"
+
+
 def test_the_pieces_of_an_interrupted_restore_lose_it(folder):
     with Cluster(folder, PRODUCTION.sized(1, 0)) as cluster:
         server, dice = cluster.servers[0], random.Random(1)
@@ -252,12 +281,6 @@ def test_a_tight_disk_goes_on_and_a_tighter_one_is_named(folder):
     node, dice = cluster.servers[0], random.Random(1)
     mount_small_disk(node.data, "200M")
 
-    def leave_free(mebibytes):
-        (node.data / "other").unlink(missing_ok=True)
-        disk = os.statvfs(node.data)
-        with open(node.data / "other", "wb") as file:
-            os.posix_fallocate(file.fileno(), 0, disk.f_bavail * disk.f_frsize - (mebibytes << 20))
-
     with cluster:
         cluster.expect("erased values are still")
         for _ in range(80):
@@ -267,17 +290,46 @@ def test_a_tight_disk_goes_on_and_a_tighter_one_is_named(folder):
         for value in (SECRET, "new"):
             node.put("/v1/kv/password", value)
         history(node, "key:password")
-        leave_free(5)
+        leave_free(node, 5)
         refused = node.serai("kv", "history", "-erase", "password", check=False)
         assert refused.returncode == 1 and "free space there" in refused.stderr
         assert node.put("/v1/kv/during", 1) is True
 
         # The journal is larger than this.
-        leave_free(24)
+        leave_free(node, 24)
         node.serai("kv", "history", "-erase", "password")
         assert files_with(node, SECRET) == []
         assert history(node, "key:state", 1)["Changes"][0]["Before"]["Size"] == 400_000
-        leave_free(24)
+        leave_free(node, 24)
         node.serai("kv", "history", "-erase", "state")
         assert history(node, "key:password")["Changes"]
         assert node.put("/v1/kv/after", 1) is True
+
+
+def test_a_server_that_returns_without_room_for_the_snapshot_says_so_and_waits(folder):
+    cluster = Cluster(folder, PRODUCTION.sized(3, 0))
+    (first, _, tight), dice = cluster.servers, random.Random(1)
+    mount_small_disk(tight.data, "200M")
+    with cluster:
+        cluster.expect("does not fit on its disk")
+        for number in range(60):
+            first.put(f"/v1/kv/lasting/{number}", dice.randbytes(400_000))
+        for value in (SECRET, "new"):
+            first.put("/v1/kv/password", value)
+        tight.get("/v1/kv/password?consistent")
+        tight.stop()
+        leave_free(tight, 16)
+        # A few entries could still reach it from the leader's queue.
+        for _ in range(20):
+            eventually(lambda: first.put("/v1/kv/missed", dice.randbytes(400_000)))
+        first.serai("kv", "history", "-erase", "password")
+        tight.start()
+        eventually(lambda: tight.logged("does not fit on its disk"))
+        eventually(lambda: first.serai("doctor", check=False).stdout, lambda said: "disk-full" in said)
+        disk = os.statvfs(tight.data)
+        assert disk.f_bavail * disk.f_frsize > 4 << 20
+
+        (tight.data / "other").unlink()
+        eventually(lambda: files_with(tight, SECRET), lambda found: not found)
+        assert eventually(lambda: tight.ask("/v1/kv/password?raw"), lambda answer: answer.ok).text == "new"
+        assert "disk-full" not in first.serai("doctor", check=False).stdout

@@ -1,4 +1,6 @@
 import ClusterAPI
+import Diagnosis
+import Files
 import Journal
 import Logging
 import Raft
@@ -27,6 +29,9 @@ final class SnapshotLoop: Sendable {
     let watch: SnapshotWatch
     /// When the last snapshot of this server's own began, and why it has failed.
     let lastWrite: Mutex<(began: Instant, failure: String?)?> = Mutex(nil)
+    /// When the rest of a received snapshot last did not fit on the disk.
+    private let lastWithoutRoom: Mutex<Instant?> = Mutex(nil)
+    private let roomWarnings = LogThrottle()
     private let journal: Journal
     private let logger: Logger
     private let report: @Sendable (ReplicaInput) -> Void
@@ -72,6 +77,8 @@ final class SnapshotLoop: Sendable {
         case .storeChunk(let chunk, let from):
             do {
                 let nextOffset = try self.store.storeChunk(chunk)
+                // The leader verifies its whole file before it repeats the first chunk.
+                guard self.hasRoom(for: chunk.meta.totalBytes - nextOffset) || chunk.offset == 0 else { return }
                 self.report(.snapshotChunkStored(meta: chunk.meta, nextOffset: nextOffset, from: from))
             } catch {
                 self.logger.warning("a snapshot chunk could not be stored", metadata: ["error": "\(error)"])
@@ -80,6 +87,23 @@ final class SnapshotLoop: Sendable {
         case .verify: self.watch.read()
         case .stop: break
         }
+    }
+
+    /// True while the leader offers a snapshot that does not fit. It repeats the offer every few seconds.
+    var isWithoutRoom: Bool {
+        self.lastWithoutRoom.withLock { $0 }.map { SystemClock.now().since($0) < .seconds(15) } ?? false
+    }
+
+    /// A snapshot that fills the disk would also keep this server from storing its vote.
+    private func hasRoom(for bytes: UInt64) -> Bool {
+        let free: UInt64 = DiskSpace(of: self.store.directory)?.free ?? .max
+        self.lastWithoutRoom.withLock { $0 = free < bytes ? SystemClock.now() : nil }
+        if free < bytes, self.roomWarnings.isDue() {
+            self.logger.error(
+                "this server can't catch up, because the leader's snapshot does not fit on its disk: free space there",
+                metadata: ["needed": "\(Words.size(bytes))", "free": "\(Words.size(free))"])
+        }
+        return free >= bytes
     }
 
     private func write(_ request: SnapshotRequest, chain: [UInt8]) {
