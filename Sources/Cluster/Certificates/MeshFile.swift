@@ -28,9 +28,18 @@ public struct MeshFile: Sendable {
 
     /// Replaces the whole content; durable when this returns.
     public func write(_ bytes: [UInt8]) throws(CertificatesError) {
+        try SecretFile.write(try self.sealed(bytes), to: self.path)
+    }
+
+    /// For content that does harm when it is outdated. See `SecretFile.keepCurrent`.
+    public func keepCurrent(with bytes: [UInt8]) throws(CertificatesError) {
+        try SecretFile.keepCurrent(self.path, with: try self.sealed(bytes))
+    }
+
+    private func sealed(_ bytes: [UInt8]) throws(CertificatesError) -> [UInt8] {
         guard bytes.count < Self.bytesMax - 64 else {
             throw .file(path: self.path, reason: "more data than the file may contain")
         }
-        try SecretFile.write(try self.sealer.seal(bytes, context: Self.context), to: self.path)
+        return try self.sealer.seal(bytes, context: Self.context)
     }
 }

@@ -28,6 +28,28 @@ public enum SecretFile {
         }
     }
 
+    /// Writes a file that must not be older than its writer's memory. On a full disk it is overwritten in its own blocks, which
+    /// leave room to grow. A crash can then tear it, so its reader must notice damage. If all fails, the file is removed.
+    static func keepCurrent(_ path: String, with bytes: [UInt8]) throws(CertificatesError) {
+        do throws(CertificatesError) {
+            try Self.write(bytes, to: path)
+        } catch {
+            guard (try? Self.overwrite(path, with: bytes)) != nil else {
+                unlink(path)
+                throw error
+            }
+        }
+        _ = try? OpenFile(changing: path).reserve(0..<bytes.count + bytes.count / 4 + 32_768)
+    }
+
+    private static func overwrite(_ path: String, with bytes: [UInt8]) throws(FileFailure) {
+        let file: OpenFile = try OpenFile(changing: path)
+        try file.write(bytes, at: 0)
+        // Truncating gives the spare blocks away.
+        if file.size ?? 0 > bytes.count { try file.truncate(to: bytes.count) }
+        try file.synchronize()
+    }
+
     /// Reads a file. Others must not have access to `secret` files. The group loses its access, which Kubernetes gives it
     /// each time it mounts a volume (`fsGroup`).
     ///

@@ -81,8 +81,10 @@ extension ProxyConfigurations {
             work += try clock.measure { bytes = try views.bytes }
             try await self.world.store.save(bytes)
             self.core.stored(views)
+            self.hasFailedToSave = false
         } catch {
-            if Task.isCancelled { return work }
+            self.isUnsaved = true
+            if Task.isCancelled || exchange(&self.hasFailedToSave, with: true) { return work }
             self.world.logger.warning(
                 "the data for the configuration of proxies could not be saved: it would be missing after a restart without servers",
                 metadata: ["reason": "\(error)"])

@@ -40,6 +40,7 @@ actor ProxyConfigurations {
     var followers: [ProxySource: Task<Void, Never>] = [:]
     var tasks: [Task<Void, Never>] = []
     var saving: Task<Void, Never>?
+    var hasFailedToSave: Bool = false
     var isUnsaved: Bool = false {
         didSet { if self.isUnsaved { self.unsaved.continuation.yield() } }
     }

@@ -180,7 +180,7 @@ private struct ProxyDisk: ProxyStore {
         let directory = self.directory
         try await NIOThreadPool.singleton.runIfActive {
             try Self.make(directory)
-            try MeshFile(in: directory).write(bytes)
+            try MeshFile(in: directory).keepCurrent(with: bytes)
         }
     }
 
