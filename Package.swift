@@ -117,7 +117,7 @@ let modules: [Module] = [
         testImports: ["FaultDisk"], testsCompute: true),
     Module(path: "Testing/FaultDisk", imports: ["Storage", "CFaultVFS"], tested: false),
     Module(
-        path: "Cluster/Certificates", imports: ["Cryptography", "Units", "TextFiles", "Protocol", "Files"],
+        path: "Cluster/Certificates", imports: ["Cryptography", "Units", "JSON", "TextFiles", "Protocol", "Files"],
         testImports: ["Processes"]),
     Module(
         path: "Network/Sockets", imports: ["Units", "TextFiles", "Certificates", "Files", "Threads"],

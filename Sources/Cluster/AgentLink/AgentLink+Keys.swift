@@ -37,11 +37,18 @@ extension AgentLink {
         }
     }
 
-    /// Joins again while the certificate has expired by this clock. Runs until cancelled.
+    /// Joins again while the certificate has expired by this clock, unless a later one is stored. Runs until cancelled.
     func joinAfterExpiry(_ connections: Connections) async {
         var told: String = ""
         while (try? await Task.sleep(nanoseconds: 10_000_000_000)) != nil {
             guard connections.security.credentials.hasEnded(at: .now()), self.serverInUse.isEmpty else { continue }
+            let directory: String = self.settings.dataDirectory
+            if let stored = try? await self.files?.run({ try NodeCredentials.load(from: directory) }),
+                !stored.hasEnded(at: .now()), (try? self.use(stored)) != nil
+            {
+                self.logger.notice("the clock has jumped ahead: this agent uses its stored certificate again")
+                continue
+            }
             await self.attemptJoin(connections, "after the end of the certificate", &told)
         }
     }

@@ -331,7 +331,10 @@ public final class AgentLink: Sendable {
                 && renewed.trustStep == before.trustStep
             // A server that has just taken its key from a join token has no cross certificates yet.
             if isCheck, renewed.crossCertificatesDER.isEmpty { return }
-            try await self.files?.run { try renewed.save(in: directory) }
+            // The clocks may be behind. When they are corrected, only the stored certificate is still valid.
+            if UnixSeconds.now() >= before.notBefore || renewed.trustStep != before.trustStep {
+                try await self.files?.run { try renewed.save(in: directory) }
+            }
             if isCheck, renewed.crossCertificatesDER != before.crossCertificatesDER {
                 self.logger.warning(
                     "\(directory)/\(NodeCredentials.crossFileName) was missing or damaged: a server has sent it again")

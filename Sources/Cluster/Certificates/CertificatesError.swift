@@ -44,7 +44,7 @@ public enum CertificatesError: Error, Equatable, Sendable, CustomStringConvertib
         case .malformedToken(let reason): "malformed join token: \(reason)"
         case .tokenMACMismatch: "the join token was not made with this cluster's key"
         case .tokenExpired(let expiry, let now):
-            "the join token expired at \(expiry) (now \(now), unix seconds): create a new one with serai cluster token"
+            "the join token expired at \(expiry.date) (now \(now.date)): create a new one with serai cluster token"
         case .tokenRole(let expected, let found): "this is a join token for role \(found), role \(expected) is needed"
         case .foreignCluster(let expected, let found): "belongs to cluster \(found), this cluster is \(expected)"
         case .malformedCertificate(let reason): "malformed certificate: \(reason)"
@@ -53,9 +53,9 @@ public enum CertificatesError: Error, Equatable, Sendable, CustomStringConvertib
         case .olderKey(let number):
             "certificate not trusted: its CA belongs to key \(number) of this cluster, which was replaced"
         case .certificateExpired(let notAfter, let now):
-            "certificate expired at \(notAfter) (now \(now), unix seconds): renew it, or check the clock"
+            "certificate expired at \(notAfter.date) (now \(now.date)): renew it, or check the clock"
         case .certificateNotYetValid(let notBefore, let now):
-            "certificate is valid only from \(notBefore) (now \(now), unix seconds): check the clock"
+            "certificate is valid only from \(notBefore.date) (now \(now.date)): check the clock"
         case .malformedIdentity(let reason): "malformed node identity: \(reason)"
         case .signingRefused(let reason): "certificate request refused: \(reason)"
         case .malformedKey(let reason): "malformed private key: \(reason)"

@@ -1,4 +1,5 @@
 import Glibc
+import JSON
 
 /// Wall-clock time in whole seconds since 1970, as in certificates and tokens. Comparisons must tolerate clock
 /// differences, so never use it to order events.
@@ -23,6 +24,9 @@ public struct UnixSeconds: RawRepresentable, Hashable, Comparable, Sendable, Cus
     }
 
     public var description: String { "\(self.rawValue)" }
+
+    /// For people, such as `2026-11-24T07:08:10Z`. It stays within the years 1970 to 9999.
+    public var date: String { RFC3339.format(second: Int(min(max(self.rawValue, 0), 253_402_300_799))) }
 
     public static let hour: Int64 = 3600
     public static let day: Int64 = 86_400

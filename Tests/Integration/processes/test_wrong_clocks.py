@@ -8,7 +8,7 @@ import json
 import advice
 import doctor
 import pytest
-from harness import PRODUCTION, Cluster, Mesh, Node, eventually, stays
+from harness import PRODUCTION, Cluster, Mesh, Node, Setting, eventually, run, stays
 from keys import web_and_api
 from machines import DAY, equip, followers, set_clock
 
@@ -89,21 +89,38 @@ def test_an_agent_that_is_far_off_is_told_of_its_clock(cluster, days):
 
 
 def test_all_clocks_were_so_far_behind_that_the_new_certificates_have_expired(cluster):
+    """No agent needs its join token. One that stays connected renews its certificate in time."""
     renewals = {agent: len(agent.logged("certificate renewed")) for agent in cluster.agents}
     for node in cluster.nodes:
         set_clock(node, -100 * DAY)
     eventually(lambda: all(len(node.logged("certificate renewed")) > before for node, before in renewals.items()))
-    # An agent that stays connected renews its certificate in time.
-    agent = cluster.agent(2)
-    agent.kill()
-    for node in cluster.nodes:
-        set_clock(node, 0)
+    restarted, running = cluster.agents
     token = cluster.folder / "keys/agent.token"
     token.rename(token.with_suffix(".away"))
-    agent.start(wait=False)
-    eventually(lambda: agent.logged("agent.token does not exist"))
-    token.with_suffix(".away").rename(token)
-    eventually(lambda: agent.logged("joined the cluster after the end of the certificate"))
+    for node in (restarted, *cluster.servers):
+        node.kill()
+    for node in cluster.nodes:
+        set_clock(node, 0)
+    for node in (restarted, *cluster.servers):
+        node.start(wait=False)
+    for agent in cluster.agents:
+        eventually(lambda agent=agent: agent.put("/v1/kv/back"), seconds=60)
+    assert running.logged("uses its stored certificate again")
+
+
+def test_an_agent_that_was_off_beyond_the_end_of_its_certificate_joins_again(folder):
+    with equip(Cluster(folder, Setting(servers=1, agents=1, subnet="127.0.1"))) as own:
+        own.expect("refus", "expired")
+        server, agent, token = own.servers[0], own.agent(), folder / "keys/agent.token"
+        token.unlink()
+        for node in own.nodes:
+            node.kill()
+            set_clock(node, 100 * DAY)
+        server.start()
+        agent.start(wait=False)
+        eventually(lambda: agent.logged("agent.token does not exist"))
+        run(*server.program, "cluster", "token", "-role", "agent", "-key", server.data / "cluster.key", "-out", token)
+        eventually(lambda: agent.logged("joined the cluster after the end of the certificate"))
 
 
 def test_all_clocks_jump_past_the_renewal_of_all_certificates(cluster, envoy):
