@@ -29,6 +29,12 @@ public struct LeaderDuties: Sendable {
     /// The configuration whose servers were last compared with the catalog, and the time of that comparison.
     var reconciledConfiguration = LogIndex.zero
     var reconciledAt = Instant.start
+    /// The commit index at two moments. `earlier` is 2 to 4 s old, so a server that stores writes has reached it.
+    var committed: (earlier: LogIndex, recent: LogIndex, at: Instant) = (.zero, .zero, .start)
+    /// The last write that this leader has proposed during a restore. Before that, it is the end of the log at its election.
+    var lastWrite: LogIndex
+    /// The restore for which writes are held back.
+    var hold: (restore: UInt64, until: Instant)?
 
     enum Confirmation: Sendable, Equatable {
         case given
@@ -61,7 +67,7 @@ extension Replica {
     }
 
     private mutating func beginDuties(at now: Instant) {
-        self.duties = LeaderDuties(term: self.raft.term, since: now, nextSweep: now)
+        self.duties = LeaderDuties(term: self.raft.term, since: now, nextSweep: now, lastWrite: self.raft.lastIndex)
         self.grantFullLeases(at: now)
     }
 
@@ -166,6 +172,9 @@ extension Replica {
         self.expireSessions(at: now, wallTime: wallTime, into: &directives)
         guard let sweep = self.duties?.nextSweep, sweep <= now else { return }
         self.duties?.nextSweep = now + .milliseconds(250)
+        if let committed = self.duties?.committed, now.since(committed.at) >= .seconds(2) {
+            self.duties?.committed = (committed.recent, self.raft.commitIndex, now)
+        }
         self.renewServerLeases(at: now)
         self.judgeNodes(at: now, wallTime: wallTime, into: &directives)
         self.removeSilentAgents(at: now, wallTime: wallTime, into: &directives)

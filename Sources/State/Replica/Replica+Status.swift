@@ -24,6 +24,7 @@ extension Replica {
                 progress.matchIndex = self.raft.lastIndex.rawValue
             } else if let known = self.raft.progress(of: member.id) {
                 (progress.matchIndex, progress.quarantined) = (known.usableIndex.rawValue, known.isQuarantined)
+                progress.isStalled = known.usableIndex < self.duties?.committed.earlier ?? .zero
                 let contact = self.raft.lastContact(with: member.id)
                 progress.lastContactMs = contact.map { now.since($0).rawValue / 1_000_000 } ?? UInt64.max
             }

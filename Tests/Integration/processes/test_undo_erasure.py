@@ -326,6 +326,7 @@ def test_a_server_that_returns_without_room_for_the_snapshot_says_so_and_waits(f
         tight.start()
         eventually(lambda: tight.logged("does not fit on its disk"))
         eventually(lambda: first.serai("doctor", check=False).stdout, lambda said: "disk-full" in said)
+        eventually(lambda: first.get("/v1/operator/autopilot/state")["FailureTolerance"] == 0)
         disk = os.statvfs(tight.data)
         assert disk.f_bavail * disk.f_frsize > 4 << 20
 
@@ -333,3 +334,4 @@ def test_a_server_that_returns_without_room_for_the_snapshot_says_so_and_waits(f
         eventually(lambda: files_with(tight, SECRET), lambda found: not found)
         assert eventually(lambda: tight.ask("/v1/kv/password?raw"), lambda answer: answer.ok).text == "new"
         assert "disk-full" not in first.serai("doctor", check=False).stdout
+        cluster.wait_until_healthy()

@@ -279,6 +279,12 @@ public nonisolated struct PeerCluster: Sendable {
   /// only in a greeting
   public var members: [PeerMember] = []
 
+  /// it has seen no restore or recovery since its founding
+  public var isUnrestored: Bool = false
+
+  /// an operator has said that it is empty on purpose
+  public var isAccepted: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1878,6 +1884,9 @@ public nonisolated struct PeerPeerProgress: Sendable {
 
   public var quarantined: Bool = false
 
+  /// it lacks an entry that was committed some seconds ago
+  public var isStalled: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -2534,7 +2543,7 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
 
 nonisolated extension PeerCluster: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Cluster"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}founding\0\u{1}history\0\u{3}age_ns\0\u{3}is_led\0\u{3}is_empty\0\u{1}datacenter\0\u{1}members\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}founding\0\u{1}history\0\u{3}age_ns\0\u{3}is_led\0\u{3}is_empty\0\u{1}datacenter\0\u{1}members\0\u{3}is_unrestored\0\u{3}is_accepted\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2549,6 +2558,8 @@ nonisolated extension PeerCluster: SwiftProtobuf.Message, SwiftProtobuf._Message
       case 5: try { try decoder.decodeSingularBoolField(value: &self.isEmpty) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.datacenter) }()
       case 7: try { try decoder.decodeRepeatedMessageField(value: &self.members) }()
+      case 8: try { try decoder.decodeSingularBoolField(value: &self.isUnrestored) }()
+      case 9: try { try decoder.decodeSingularBoolField(value: &self.isAccepted) }()
       default: break
       }
     }
@@ -2576,6 +2587,12 @@ nonisolated extension PeerCluster: SwiftProtobuf.Message, SwiftProtobuf._Message
     if !self.members.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.members, fieldNumber: 7)
     }
+    if self.isUnrestored != false {
+      try visitor.visitSingularBoolField(value: self.isUnrestored, fieldNumber: 8)
+    }
+    if self.isAccepted != false {
+      try visitor.visitSingularBoolField(value: self.isAccepted, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2587,6 +2604,8 @@ nonisolated extension PeerCluster: SwiftProtobuf.Message, SwiftProtobuf._Message
     if lhs.isEmpty != rhs.isEmpty {return false}
     if lhs.datacenter != rhs.datacenter {return false}
     if lhs.members != rhs.members {return false}
+    if lhs.isUnrestored != rhs.isUnrestored {return false}
+    if lhs.isAccepted != rhs.isAccepted {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -5673,7 +5692,7 @@ nonisolated extension PeerServerStability: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension PeerPeerProgress: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".PeerProgress"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{3}match_index\0\u{3}last_contact_ms\0\u{1}quarantined\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{3}match_index\0\u{3}last_contact_ms\0\u{1}quarantined\0\u{3}is_stalled\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -5685,6 +5704,7 @@ nonisolated extension PeerPeerProgress: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.matchIndex) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.lastContactMs) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.quarantined) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.isStalled) }()
       default: break
       }
     }
@@ -5703,6 +5723,9 @@ nonisolated extension PeerPeerProgress: SwiftProtobuf.Message, SwiftProtobuf._Me
     if self.quarantined != false {
       try visitor.visitSingularBoolField(value: self.quarantined, fieldNumber: 4)
     }
+    if self.isStalled != false {
+      try visitor.visitSingularBoolField(value: self.isStalled, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -5711,6 +5734,7 @@ nonisolated extension PeerPeerProgress: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.matchIndex != rhs.matchIndex {return false}
     if lhs.lastContactMs != rhs.lastContactMs {return false}
     if lhs.quarantined != rhs.quarantined {return false}
+    if lhs.isStalled != rhs.isStalled {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -11,6 +11,8 @@ public struct ServerHealth: Sendable, Equatable {
     public var lastContact: Nanoseconds
     /// True after the server's disk has lost entries. It does not vote until it has recovered them.
     public var isQuarantined: Bool
+    /// True if it lacks an entry that was committed some seconds ago, as with a full disk.
+    public var isStalled: Bool
     /// The number of entries by which it is behind the leader.
     public var lag: UInt64
     /// The time of its last change between healthy and unhealthy, in milliseconds since 1970. Nil if the leader was
@@ -41,6 +43,7 @@ public struct ServerHealth: Sendable, Equatable {
         self.lastIndex = self.isLeader ? status.lastIndex : progress?.matchIndex ?? 0
         self.lastContact = self.isLeader ? .zero : .milliseconds(min(progress?.lastContactMs ?? day, day))
         self.isQuarantined = progress?.quarantined ?? false
+        self.isStalled = progress?.isStalled ?? false
         self.stableSince = status.stability.first { $0.id == member.id }?.sinceMs
         self.lag = status.lastIndex > self.lastIndex ? status.lastIndex - self.lastIndex : 0
     }
@@ -52,7 +55,7 @@ public struct ServerHealth: Sendable, Equatable {
 
     public func isHealthy(_ settings: AutopilotSettings) -> Bool {
         let most = settings.maxTrailingLogs
-        return self.isReachable(settings) && !self.isQuarantined
+        return self.isReachable(settings) && !self.isQuarantined && !self.isStalled
             && self.lag <= (most == 0 ? AutopilotSettings.standardTrailing : most)
     }
 }
