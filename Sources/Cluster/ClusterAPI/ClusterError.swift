@@ -7,6 +7,8 @@ public enum ClusterError: Error, Sendable, Equatable {
     case noServers
     /// A client agent reaches a server, but one of them does not accept the other: HTTP 500 with this text.
     case notAccepted(String)
+    /// Nothing was done, and a later attempt may succeed: HTTP 503 with this text.
+    case unavailable(String)
     /// The request may have been applied or not. Its deadline passed, or the connection broke too late for a retry.
     case outcomeUnknown(String)
     /// A limit was reached: HTTP 429, or 503 if only the leader could have answered. Both have Retry-After.
@@ -27,7 +29,9 @@ extension ClusterError: CustomStringConvertible {
         switch self {
         case .noLeader: "No cluster leader"
         case .noServers: "No known Consul servers"
-        case .notAccepted(let text), .outcomeUnknown(let text), .diskFull(let text), .refused(_, let text): text
+        case .notAccepted(let text), .unavailable(let text), .outcomeUnknown(let text), .diskFull(let text),
+            .refused(_, let text):
+            text
         case .overloaded: "too many requests"
         case .notAServer: "only a server can do this"
         case .shuttingDown: "this node is stopping"
@@ -40,6 +44,7 @@ extension ClusterError {
     public var answer: (kind: FailureKind, text: String) {
         switch self {
         case .noLeader, .noServers, .notAccepted: (.failed, self.description)
+        case .unavailable(let text): (.unavailable, text)
         case .outcomeUnknown(let text): (.failed, "outcome unknown: \(text)")
         case .overloaded(leaderOnly: false):
             (.tooMany, "rate limit exceeded, try again later or against a different server")

@@ -91,6 +91,7 @@ public struct Attempts: Sendable {
                 throw .outcomeUnknown("leadership changed and the write could not be confirmed in time")
             }
             if self.lastReason == .diskFull { throw .diskFull("no space left on the servers' disks") }
+            if self.lastReason == .restoring { throw .unavailable("a backup is being restored: try again after that") }
             throw .noLeader
         }
         self.pauses += 1

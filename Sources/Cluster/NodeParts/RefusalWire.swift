@@ -13,6 +13,7 @@ public enum RefusalWire {
     private static let timedOut: FailureKind = .init(status: 4)
     private static let invalid: FailureKind = .init(status: 5)
     private static let other: FailureKind = .init(status: 6)
+    private static let restoring: FailureKind = .init(status: 7)
 
     public static func response(to outcome: ProposeOutcome) -> PeerResponse {
         switch outcome {
@@ -31,6 +32,7 @@ public enum RefusalWire {
         case .notLeader, .lostLeadership: code = Self.notLeader
         case .overloaded: code = Self.overloaded
         case .diskFull: code = Self.diskFull
+        case .restoring: code = Self.restoring
         case .timedOut: code = Self.timedOut
         case .invalid(let why):
             code = Self.invalid
@@ -48,6 +50,7 @@ public enum RefusalWire {
         switch error {
         case .noLeader, .noServers, .notAccepted, .shuttingDown, .notAServer:
             Self.response(to: .notLeader(nil), mayApply: false)
+        case .unavailable: Self.response(to: .restoring, mayApply: false)
         case .outcomeUnknown: Self.response(to: .timedOut, mayApply: true)
         case .overloaded: Self.response(to: .overloaded, mayApply: false)
         case .diskFull(let text): .failure(Self.diskFull, text, notProposed: true)
@@ -74,6 +77,7 @@ public enum RefusalWire {
         case Self.notLeader: .notLeader(nil)
         case Self.overloaded, .tooMany: .overloaded
         case Self.diskFull: .diskFull
+        case Self.restoring: .restoring
         case Self.timedOut: .timedOut
         case .denied: .forbidden(response.error)
         case Self.invalid: .invalid(response.error)

@@ -34,7 +34,7 @@ extension ClusterError {
         switch self {
         case .noLeader, .diskFull: return .diskFull(FullDisk.sentence(disks))
         case .outcomeUnknown(let text): return .outcomeUnknown("\(text); \(FullDisk.sentence(disks))")
-        case .noServers, .notAccepted, .overloaded, .refused, .notAServer, .shuttingDown: return self
+        case .noServers, .notAccepted, .unavailable, .overloaded, .refused, .notAServer, .shuttingDown: return self
         }
     }
 }
@@ -80,7 +80,9 @@ extension Server {
             .with { $0.wantsFreeBytes = true }, timeout: .seconds(2)
         )
         .filter(\.status.hasFreeBytes).map { ($0.member.name, $0.status.freeBytes) }
-        if let free = await self.freeBytes() { disks.append((self.identity.nodeName, free)) }
+        // This server also saves the present state.
+        let saved: UInt64 = await self.storedBytes(onlyLog: true)
+        if let free = await self.freeBytes() { disks.append((self.identity.nodeName, free - min(free, saved))) }
         let small: [String] = disks.filter { $0.free < needed }.map { "\($0.name) has \(Words.size($0.free))" }.sorted()
         if small.isEmpty { return }
         throw .refused(

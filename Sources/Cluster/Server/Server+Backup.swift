@@ -142,21 +142,30 @@ extension Server {
         try await self.restore { () async throws(ClusterError) in
             let state = try await self.read(backup: next).state
             return (state, state.indexFloor)
+        } saving: { () async throws(ClusterError) in
         }
     }
 
     /// Restores any state. The state is made by a function, so that its memory is free before the log brings it back.
     /// Rows keep their indexes. All later indexes are above those, and above `indexFloor`.
+    /// - Parameter save: keeps the present state. No write is acknowledged between its last call and the restore.
     public func restore(
-        stateOf make: () async throws(ClusterError) -> (state: Registry, indexFloor: UInt64)
+        stateOf make: () async throws(ClusterError) -> (state: Registry, indexFloor: UInt64),
+        saving save: () async throws(ClusterError) -> Void
     ) async throws(ClusterError) {
         var restored = try await self.encode(try await make())
         try await DocumentStore(self).prepareServers()
         restored.indexFloor = try await self.indexFloor(for: restored)
         _ = try await self.view(.consistent, timeout: .seconds(10))
-        try await self.demandRoom(toRestore: restored.pieces.reduce(0) { $0 + $1.count })
+        let bytes: Int = restored.pieces.reduce(0) { $0 + $1.count }
+        try await self.demandRoom(toRestore: bytes)
         self.noticeRestore()
-        try await self.replicate(&restored)
+        var commit: LogRestoreCommit = .init()
+        commit.indexFloor = restored.indexFloor
+        commit.awaitsAgents = restored.origin.map(self.takesPlace) ?? false
+        commit.id = try await self.replicate(&restored)
+        try await self.finishRestore(commit, saving: save)
+        self.logger.notice("a backup was restored", metadata: ["bytes": "\(bytes)"])
         _ = try await self.view(.consistent, timeout: .seconds(10))
         self.noticeRestore()
         await self.agentService.nameHistory()
@@ -309,7 +318,8 @@ extension Server {
     private static let restorePieceBytes = 256 * 1024
 
     /// Frees each piece when the log has it.
-    private func replicate(_ state: inout EncodedState) async throws(ClusterError) {
+    /// - Returns: the id of the restore.
+    private func replicate(_ state: inout EncodedState) async throws(ClusterError) -> UInt64 {
         let id = UInt64.random(in: 1 ... .max)
         var begin = LogCommand()
         begin.restoreBegin.id = id
@@ -325,11 +335,43 @@ extension Server {
             try await self.proposeRestore(piece)
             offset += UInt64(piece.restoreChunk.data.count)
         }
-        var commit = LogCommand()
-        commit.restoreCommit.id = id
-        commit.restoreCommit.indexFloor = state.indexFloor
-        try await self.proposeRestore(commit)
-        self.logger.notice("a backup was restored", metadata: ["bytes": "\(offset)"])
+        return id
+    }
+
+    /// Saves the state again if the leader has changed meanwhile, or has gone on with writes.
+    private func finishRestore(
+        _ commit: LogRestoreCommit, saving save: () async throws(ClusterError) -> Void
+    ) async throws(ClusterError) {
+        var command: LogCommand = .init()
+        command.restoreCommit = commit
+        for _ in 0..<3 {
+            try await self.holdWrites(for: commit.id)
+            // A disk that hangs must not hold them for ever.
+            let renewals: Task<Void, Never> = Task {
+                for _ in 0..<300 {
+                    if (try? await Task.sleep(for: .seconds(1))) == nil { return }
+                    try? await self.holdWrites(for: commit.id)
+                }
+            }
+            defer { renewals.cancel() }
+            command.restoreCommit.savedAt = try await self.view(.consistent, timeout: .seconds(10)).reading {
+                $0.appliedIndex.rawValue
+            }
+            try await save()
+            do throws(ClusterError) {
+                return try await self.proposeRestore(command)
+            } catch {
+                guard case .refused(.invalid, _) = error else { throw error }
+            }
+        }
+        throw .unavailable("nothing was restored, because the leader could not hold writes back: try again")
+    }
+
+    /// Its result is always a failure, because the piece is empty.
+    private func holdWrites(for restore: UInt64) async throws(ClusterError) {
+        var piece: LogCommand = .init()
+        piece.restoreChunk.id = restore
+        _ = try await self.propose(piece, identity: "operator", timeout: .seconds(30))
     }
 
     private func proposeRestore(_ command: LogCommand) async throws(ClusterError) {

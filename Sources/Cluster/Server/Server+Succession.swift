@@ -40,8 +40,13 @@ extension Server {
         }
     }
 
+    /// True if these are new servers for the backup's cluster.
+    func takesPlace(of origin: BackupOrigin) -> Bool {
+        !self.clusters.isDrill && !origin.servers.contains { self.currentConfiguration.contains($0.id) }
+    }
+
     private func beginGeneration(after origin: BackupOrigin) async throws {
-        guard !self.clusters.isDrill, !origin.servers.contains(where: { self.currentConfiguration.contains($0.id) }),
+        guard self.takesPlace(of: origin),
             !origin.servers.allSatisfy({ self.generations.own?.replaces($0.id) == true })
         else { return }
         self.life.withLock { $0.backupServers = origin.servers }

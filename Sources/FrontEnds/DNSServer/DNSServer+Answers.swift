@@ -340,7 +340,7 @@ extension DNSServer {
             return try await self.forward(job, through: forwarder)
         } catch {
             switch error {
-            case .noServers, .noLeader, .notAccepted: break
+            case .noServers, .noLeader, .notAccepted, .unavailable: break
             default: throw error
             }
             guard let rows = await self.ownRows(topic, nil),

@@ -61,12 +61,12 @@ extension APIError {
     public init(_ error: ClusterError) {
         let (status, text): (Int, String) = (error.answer.kind.status, error.answer.text)
         switch error {
-        case .overloaded, .shuttingDown: self.init(status, text, retryAfter: 1)
+        case .overloaded, .unavailable, .shuttingDown: self.init(status, text, retryAfter: 1)
         case .noLeader, .noServers, .notAccepted, .outcomeUnknown, .diskFull, .refused, .notAServer:
             self.init(status, text)
         }
         switch error {
-        case .noLeader, .noServers, .notAccepted, .overloaded, .diskFull: self.isNotPlaced = true
+        case .noLeader, .noServers, .notAccepted, .unavailable, .overloaded, .diskFull: self.isNotPlaced = true
         case .outcomeUnknown, .refused, .notAServer, .shuttingDown: break
         }
     }

@@ -35,7 +35,21 @@ struct FormerStates: Sendable {
 
     init(_ server: Server, in dataDirectory: String) { (self.server, self.dataDirectory) = (server, dataDirectory) }
 
-    /// The file is named after the index at which its history began. So an attempt that has failed takes no place of its own.
+    /// Throws if `keepPresent` would lack room.
+    func demandRoom() async throws(ClusterError) {
+        let bytes: UInt64 = await self.server.storedBytes(onlyLog: true)
+        do {
+            try await Self.call { files in
+                try DiskRoom.demand(bytes, in: self.dataDirectory)
+                try files.createDirectory(self.folder)
+            }
+        } catch {
+            throw self.refusal(error)
+        }
+    }
+
+    /// Call `demandRoom` first. The file is named after the index at which its history began. So an attempt that has failed takes no
+    /// place of its own.
     /// - Returns: the path of the backup, which is durable.
     func keepPresent() async throws(ClusterError) -> String {
         do {
@@ -43,20 +57,17 @@ struct FormerStates: Sendable {
                 self.occasion == .restore ? $0.restoreIndex : $0.documentIndex(Registry.copyKind)
             }
             let path: String = "\(self.folder)/\(history)\(Self.ending)"
-            let bytes: UInt64 = await self.server.storedBytes(onlyLog: true)
-            try await Self.call { files in
-                try DiskRoom.demand(bytes, in: self.dataDirectory)
-                try files.createDirectory(self.folder)
-            }
             try await self.write(try await self.server.backup(stale: false), to: path)
             return path
         } catch {
-            if let error = error as? ClusterError { throw error }
-            throw .refused(
-                .failed,
-                "nothing was \(self.occasion == .restore ? "restored" : "replaced"), because the present state can't be kept: \(error)"
-            )
+            throw self.refusal(error)
         }
+    }
+
+    private func refusal(_ error: any Error) -> ClusterError {
+        let verb: String = self.occasion == .restore ? "restored" : "replaced"
+        return error as? ClusterError
+            ?? .refused(.failed, "nothing was \(verb), because the present state can't be kept: \(error)")
     }
 
     /// - Returns: the path of the backup, which is durable.

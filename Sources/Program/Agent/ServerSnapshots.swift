@@ -47,12 +47,14 @@ struct ServerSnapshots: SnapshotAPI {
                     "the restore leaves out a part of Consul's backup",
                     metadata: ["what": "\(note.text)", "names": "\(note.names.first.joined(separator: ","))"])
             }
-            former = try await self.formerStates.keepPresent()
-            self.logger.notice("the state from before the restore is kept", metadata: ["file": "\(former)"])
+            try await self.formerStates.demandRoom()
             var state: Registry = backup.state
             let present: Registry = try await self.server.view(.default, timeout: .seconds(10)).registry
             Erasure.carry(from: present, ofCluster: self.server.clusterID, into: &state)
             return (state, floor)
+        } saving: { () async throws(ClusterError) in
+            former = try await self.formerStates.keepPresent()
+            self.logger.notice("the state from before the restore is kept", metadata: ["file": "\(former)"])
         }
         do { try await self.formerStates.removeOld(besides: former) } catch {
             self.logger.warning(

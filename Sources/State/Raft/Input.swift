@@ -121,6 +121,8 @@ public enum RefusalReason: Sendable, Equatable {
     case invalid(String)
     /// The sender may not write this. Only the layer above Raft says so.
     case forbidden(String)
+    /// A restore holds writes back. Only the layer above Raft says so.
+    case restoring
     case timedOut
 }
 

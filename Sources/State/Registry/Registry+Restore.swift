@@ -35,6 +35,9 @@ extension Registry {
     /// The largest backup that can be restored: 1 GiB.
     public static let largestRestore: UInt64 = 1 << 30
 
+    /// The id of the restore whose backup is on its way through the log.
+    public var pendingRestore: UInt64? { self.staging?.id }
+
     /// The index above which a cluster continues after a restore.
     ///
     /// A backup does not know the indexes that clients saw after it, or after an earlier restore. Only the clock orders

@@ -15,6 +15,7 @@ extension Replica {
                 !self.registry.hasCriticalCheck(Self.serfHealth, onNode: name)
             else { continue }
             self.duties?.nodes.set(name, deadline: now + self.settings.nodeLease)
+            if self.isAwaited(name, at: now, wallTime: wallTime) { continue }
             self.proposeHealth(of: name, alive: false, at: now, wallTime: wallTime, into: &directives)
         }
         let revived = self.duties?.revived ?? []

@@ -27,6 +27,12 @@ extension Replica {
             directives.append(.refuse(token: token, reason, mayApply: false))
             return
         }
+        if let restore = self.registry.pendingRestore, token & Self.internalBit == 0,
+            let reason = self.refusal(of: envelope, during: restore, at: now)
+        {
+            directives.append(.refuse(token: token, reason, mayApply: false))
+            return
+        }
         var stamped = envelope
         self.admitOwnNode(of: &stamped, at: now)
         stamped.format = Self.envelopeFormat
@@ -106,6 +112,7 @@ extension Replica {
             }
             let applied = try self.registry.apply(
                 envelope, at: entry.index, term: entry.term, defersRows: true)
+            if applied.everythingTouched { self.noteRestore(by: envelope) }
             if !applied.changes.isEmpty {
                 self.changes.append(
                     LoggedChanges(

@@ -41,6 +41,8 @@ public struct Replica: Sendable {
     public var duties: LeaderDuties?
     public var silentAgents: SilentAgents
     public var clock: LogClock
+    /// Until this time of the log, no client agent counts as failed. Only a restore into new servers sets it.
+    public var agentsDue: UInt64 = 0
     /// Session renewals that wait until a quorum has confirmed this server's leadership. The key is the token of that question.
     public var renewals: [UInt64: Renewal] = [:]
     /// The time of the latest call.
@@ -146,7 +148,8 @@ public struct Replica: Sendable {
             self.raftStep(.readIndex(token: token), at: now, into: &directives)
         case .renewSession(let token, let id):
             self.renewSession(id, token: token, at: now, into: &directives)
-        case .leasesHeld(let names):
+        case .leasesHeld(let names, let areHeard):
+            if areHeard { self.noteReachedByAgent(at: now, wallTime: wallTime) }
             self.leasesHeld(names, at: now)
         case .tuneSnapshots(let threshold, let trailingLogs):
             self.settings.snapshotThreshold = max(1, threshold)

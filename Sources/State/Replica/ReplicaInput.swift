@@ -34,7 +34,8 @@ public enum ReplicaInput: Sendable {
     case read(token: UInt64)
     case renewSession(token: UInt64, id: String)
     /// These agents have a valid lease at some server. The servers tell the leader.
-    case leasesHeld(names: [String])
+    /// `areHeard` is false for agents that only get time to find another server.
+    case leasesHeld(names: [String], areHeard: Bool = true)
     /// A reload has changed these two of `ReplicaSettings`.
     case tuneSnapshots(threshold: Int, trailingLogs: Int)
     /// Add a server to the cluster. It becomes a learner first. When it has caught up, a joint change promotes it and

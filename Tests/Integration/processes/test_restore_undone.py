@@ -1,11 +1,12 @@
 # takes: 10 s
 """A restore keeps the state from before, and another restore brings that back."""
 
+import itertools
 import json
 import os
 import pathlib
 
-from harness import PRODUCTION
+from harness import PRODUCTION, Load, eventually
 
 SETTING = PRODUCTION.sized(servers=3, agents=1)
 
@@ -24,6 +25,30 @@ def test_a_restore_is_undone_with_the_file_that_it_names(cluster, node, folder):
     assert node.ask(f"/v1/kv/late/{node}").status == 404
     restore(node, former)
     assert node.get(f"/v1/kv/late/{node}?raw") == 1
+
+
+def test_no_write_is_acknowledged_between_the_two_states(cluster, node, folder):
+    for number in range(10):
+        node.put(f"/v1/kv/bulk/{number}", os.urandom(400_000))
+    node.serai("snapshot", "save", folder / "old.snap")
+    # The backup lacks this key, so no write succeeds in the restored state.
+    present, numbers, acknowledged = f"present/{node}", itertools.count(), set()
+    node.put(f"/v1/kv/{present}", 1)
+
+    def write():
+        key = f"order/{node}/{next(numbers)}"
+        operations = [{"KV": {"Verb": "get", "Key": present}}, {"KV": {"Verb": "set", "Key": key}}]
+        answer = cluster.agent().ask("/v1/txn", "PUT", operations)
+        if answer.ok:
+            acknowledged.add(key)
+        return answer if answer.status != 409 else cluster.agent().ask("/v1/status/leader")
+
+    with Load(write, pause=0):
+        eventually(lambda: acknowledged)
+        former = restore(node, folder / "old.snap")[1]
+    restore(node, former)
+    assert acknowledged <= set(node.get("/v1/kv/order/?keys"))
+    node.delete("/v1/kv/bulk/?recurse")
 
 
 def test_the_oldest_state_can_be_restored(cluster, folder):

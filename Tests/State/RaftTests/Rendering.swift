@@ -97,6 +97,7 @@ enum Rendering {
         case .quarantined: "quarantined"
         case .membershipChangeInProgress: "a change is in progress"
         case .forbidden(let text): "forbidden: \(text)"
+        case .restoring: "a restore holds writes back"
         case .termNotCommitted: "nothing of this term is committed"
         case .invalid: "invalid"
         case .timedOut: "timed out"

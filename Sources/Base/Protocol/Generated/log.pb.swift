@@ -1124,6 +1124,7 @@ public nonisolated struct LogRestoreBegin: Sendable {
   public init() {}
 }
 
+/// A piece without data changes nothing. The leader then holds other writes back for some seconds.
 public nonisolated struct LogRestoreChunk: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -1149,6 +1150,12 @@ public nonisolated struct LogRestoreCommit: Sendable {
 
   /// from feature level 6 on: all later indexes are above it
   public var indexFloor: UInt64 = 0
+
+  /// Only a leader reads these. They don't change the state.
+  public var savedAt: UInt64 = 0
+
+  /// the backup's agents have yet to find these servers
+  public var awaitsAgents: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -3294,7 +3301,7 @@ nonisolated extension LogRestoreChunk: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension LogRestoreCommit: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RestoreCommit"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{3}index_floor\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{3}index_floor\0\u{3}saved_at\0\u{3}awaits_agents\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3304,6 +3311,8 @@ nonisolated extension LogRestoreCommit: SwiftProtobuf.Message, SwiftProtobuf._Me
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.id) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.indexFloor) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.savedAt) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.awaitsAgents) }()
       default: break
       }
     }
@@ -3316,12 +3325,20 @@ nonisolated extension LogRestoreCommit: SwiftProtobuf.Message, SwiftProtobuf._Me
     if self.indexFloor != 0 {
       try visitor.visitSingularUInt64Field(value: self.indexFloor, fieldNumber: 2)
     }
+    if self.savedAt != 0 {
+      try visitor.visitSingularUInt64Field(value: self.savedAt, fieldNumber: 3)
+    }
+    if self.awaitsAgents != false {
+      try visitor.visitSingularBoolField(value: self.awaitsAgents, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: LogRestoreCommit, rhs: LogRestoreCommit) -> Bool {
     if lhs.id != rhs.id {return false}
     if lhs.indexFloor != rhs.indexFloor {return false}
+    if lhs.savedAt != rhs.savedAt {return false}
+    if lhs.awaitsAgents != rhs.awaitsAgents {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -119,7 +119,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
                 (leases.reports, leases.moves) = (LeaseReports(), (ack.moveTo, ack.moves))
                 return leases.census.stranded(at: now, grace: grace)
             }
-            self.hold(leasesOf: stranded)
+            self.hold(leasesOf: stranded, areHeard: false)
             return nil
         }
         let leader: Member = known.member
@@ -141,7 +141,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
 
     /// Handles a report to the leader that these agents are alive.
     public func answer(_ report: PeerLeaseReport) -> PeerResponse {
-        self.hold(leasesOf: report.names)
+        self.hold(leasesOf: report.names, areHeard: true)
         var response: PeerResponse = .init()
         // With 0, a server of 0.6.0 would give its agents the times of a small cluster.
         response.ack.spreadMs = 1
@@ -157,8 +157,8 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
         return response
     }
 
-    private func hold(leasesOf names: [String]) {
-        if !names.isEmpty { _ = self.ports.ask(.input(.leasesHeld(names: names))) }
+    private func hold(leasesOf names: [String], areHeard: Bool) {
+        if !names.isEmpty { _ = self.ports.ask(.input(.leasesHeld(names: names, areHeard: areHeard))) }
     }
 
     // MARK: - The history

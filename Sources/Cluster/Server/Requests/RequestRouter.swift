@@ -293,7 +293,7 @@ public struct RequestRouter<Ports: RouterPorts>: Sendable {
     private func explained(_ error: ClusterError) async -> ClusterError {
         switch error {
         case .noLeader, .diskFull, .outcomeUnknown: error.explained(by: await self.ports.fullDisks())
-        case .noServers, .notAccepted, .overloaded, .refused, .notAServer, .shuttingDown: error
+        case .noServers, .notAccepted, .unavailable, .overloaded, .refused, .notAServer, .shuttingDown: error
         }
     }
 

@@ -33,6 +33,7 @@ struct DatacenterPart: NodePart, SharingPorts {
     func isAuthorityInUse(_ state: Registry) -> Bool { self.authority?.isInUse(state) ?? false }
 
     func keepState() async throws(ClusterError) -> String {
+        try await self.formerStates.demandRoom()
         let path: String = try await self.formerStates.keepPresent()
         do { try await self.formerStates.removeOld(besides: path) } catch {
             throw .refused(.failed, "the older files beside \(path) can't be removed: \(error)")
