@@ -21,6 +21,9 @@ extension Server {
             .init(id: $0.id.uuid, name: $0.name, address: $0.address, isVoter: voters.contains($0.id))
         }
         standing.expectedVoters = self.settings.expect
+        standing.intendedVoters = IntendedVoters(in: published.registry).map {
+            max($0.count, Int(clamping: AutopilotSettings.stored(in: published.registry).settings.minQuorum))
+        }
         if self.lastLeaderContact < .seconds(3) {
             standing.leader = published.knownLeader(to: self.nodeID)?.member.id.uuid
         }

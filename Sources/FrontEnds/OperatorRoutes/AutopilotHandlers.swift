@@ -3,6 +3,7 @@ import AccessPolicy
 import ClusterAPI
 import HTTPAPI
 import JSON
+import Protocol
 import Registry
 import Units
 
@@ -28,6 +29,29 @@ enum AutopilotHandlers {
         }
         let isWritten = try await api.write(request, needs: .write(.operator)) { documents throws(ClusterError) in
             try await documents.put(settings.document, ifModifiedAt: index)
+        }
+        return .bool(request, isWritten)
+    }
+
+    static func setVoters(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let count: UInt32 = try request.decode { json throws(JSONError) in
+            let fields: JSONFields = try JSONFields(json, type: "IntendedVoters")
+            try fields.refuseOthers(than: ["Voters"])
+            return try fields.count("Voters")
+        }
+        guard Int(count) >= IntendedVoters.minimum else {
+            throw APIError(400, "Voters must be at least \(IntendedVoters.minimum)")
+        }
+        let voters: Int = try await OperatorHandlers.status(api).configuration.voters.count
+        guard Int(count) <= IntendedVoters.most(withVoters: voters) else {
+            throw APIError(400, "the cluster has \(voters) of these \(count) voters: add the new servers first")
+        }
+        let registry: Registry = try await api.view(.default).registry
+        var intended: IntendedVoters = IntendedVoters(in: registry) ?? IntendedVoters()
+        intended.count = Int(count)
+        let document: Document = intended.document(in: registry)
+        let isWritten: Bool = try await api.write(request, needs: .write(.operator)) { documents throws(ClusterError) in
+            try await documents.put(document)
         }
         return .bool(request, isWritten)
     }

@@ -57,6 +57,9 @@ public struct OperatorRoutes {
                 .put, "/v1/operator/autopilot/configuration", AutopilotHandlers.configure, of: .operator, takes: .cas,
                 needs: .single(.write, .operator)),
             Route(
+                .put, "/v1/operator/autopilot/voters", AutopilotHandlers.setVoters, of: .operator,
+                needs: .single(.write, .operator)),
+            Route(
                 .get, "/v1/operator/cluster-key", KeyHandlers.status, of: .operator, needs: .single(.read, .operator)),
             Route(
                 .put, "/v1/operator/cluster-key", KeyHandlers.replace, of: .operator, needs: .single(.write, .acl),

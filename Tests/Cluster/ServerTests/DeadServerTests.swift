@@ -62,21 +62,45 @@ import Units
         }
     }
 
-    @Test func aReplacementDoesNotChangeTheIntendedNumber() {
-        func next(_ stored: Int?, expected: Int, voters: Int, healthy: Nanoseconds = .seconds(10)) -> Int {
-            var servers = self.servers(String(repeating: "h", count: voters))
-            for place in servers.indices { servers[place].state = .healthy(healthy) }
-            return IntendedVoters.next(after: stored, expected: expected, servers: servers)
+    @Test func onlyANewSettingAndRemovalsChangeTheIntendedNumber() {
+        func counts(_ stored: IntendedVoters, expected: Int) -> [Int] {
+            (1...7).map { stored.lowered(toVoters: $0).raised(bySetting: expected, voters: $0).count }
         }
-        // A new cluster, and upgraded ones: grown, shrunk, and in a replacement.
-        #expect((1...7).map { next(nil, expected: $0, voters: $0) } == [3, 3, 3, 4, 5, 6, 7])
-        #expect(next(nil, expected: 3, voters: 5) == 5 && next(nil, expected: 5, voters: 3) == 3)
-        #expect(next(nil, expected: 0, voters: 4) == 3 && next(nil, expected: 3, voters: 6) == 3)
-        // Joins and removals.
-        #expect((1...7).map { next(5, expected: 5, voters: $0) } == [3, 3, 3, 5, 5, 5, 5])
-        #expect(next(3, expected: 3, voters: 4, healthy: .seconds(86_400)) == 3)
-        #expect(next(3, expected: 5, voters: 5) == 3)
-        #expect(next(3, expected: 3, voters: 5, healthy: IntendedVoters.growthTime) == 5)
+        let (three, five) = ([3, 3, 3, 3, 3, 3, 3], [3, 3, 3, 3, 5, 5, 5])
+        #expect(counts(IntendedVoters(), expected: 0) == three && counts(IntendedVoters(), expected: 5) == five)
+        #expect(counts(IntendedVoters(count: 3, setting: 3), expected: 3) == three)
+        #expect(counts(IntendedVoters(count: 3, setting: 3), expected: 5) == five)
+        #expect(counts(IntendedVoters(count: 5, setting: 3), expected: 3) == [3, 3, 3, 5, 5, 5, 5])
+        // A cluster that has shrunk and kept its setting, in this version and in 0.6.0.
+        for setting in [5, nil] { #expect(counts(IntendedVoters(count: 3, setting: setting), expected: 5) == three) }
+    }
+
+    /// A bit of `order` says whether a new server joins next, or an old one stops. Each step lasts a year.
+    @Test(arguments: [3, 5])
+    func replacementsInAnyOrderEndWithTheIntendedNumber(size: Int) {
+        for order in 0..<1 << (2 * size) where order.nonzeroBitCount == size {
+            var servers = self.servers(String(repeating: "h", count: size))
+            var (intended, stopped, isCareful) = (IntendedVoters(count: size, setting: size), UInt64(0), true)
+            for step in 0..<2 * size where isCareful {
+                if order >> step & 1 == 1 {
+                    let id = UInt64(100 + step)
+                    servers.append(.init(id: id, name: "n\(id)", isVoter: true, joined: id, state: .unwell))
+                    servers[servers.count - 1].state = .healthy(.seconds(365 * 86_400))
+                } else if let place = servers.firstIndex(where: { $0.id == stopped + 1 }) {
+                    stopped += 1
+                    servers[place].state = .dead(since: stopped)
+                }
+                // An operator keeps a majority of the intended number running.
+                let running = servers.count { $0.id > stopped }
+                isCareful = running > size / 2
+                #expect(!isCareful || 2 * running > servers.count, "order \(order), step \(step)")
+                intended = intended.lowered(toVoters: servers.count).raised(bySetting: size, voters: servers.count)
+                while let gone = DeadServers.toRemove(from: servers, AutopilotSettings(), intended: intended.count) {
+                    servers.removeAll { $0 == gone }
+                }
+            }
+            #expect(!isCareful || servers.count == size && intended.count == size, "order \(order)")
+        }
     }
 
     @Test func aNewIncarnationTakesItsOwnPlace() {

@@ -240,6 +240,7 @@ extension AccessRow {
         .init("PUT /v1/operator/raft/transfer-leader", "operator:write", answer: nil),
         .init("GET /v1/operator/autopilot/configuration", "operator:read"),
         .init("PUT /v1/operator/autopilot/configuration", "operator:write"),
+        .init("PUT /v1/operator/autopilot/voters", "operator:write", answer: nil),
         .init("GET /v1/operator/autopilot/health", "operator:read", answer: nil),
         .init("GET /v1/operator/autopilot/state", "operator:read", answer: nil),
         .init("GET /v1/operator/cluster-key", "operator:read", answer: nil),

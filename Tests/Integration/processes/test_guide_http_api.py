@@ -225,6 +225,7 @@ def test_cluster(cluster, reader):
     before = cluster.leader()
     reader.example("PUT /v1/operator/raft/transfer-leader")
     eventually(lambda: cluster.leader() is not before, what="another server leads")
+    reader.example("PUT /v1/operator/autopilot/voters")
     reader.example("GET /v1/operator/cluster-key")
     reader.example("PUT /v1/operator/cluster-key")
 

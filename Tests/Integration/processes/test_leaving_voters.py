@@ -4,6 +4,7 @@
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
+import advice
 import doctor
 import pytest
 from harness import PRODUCTION, Cluster, eventually, stays
@@ -51,6 +52,35 @@ def test_replaced_servers_lose_their_votes_and_return_unless_shut_out(cluster, t
     wait_for_voters(staying, returning, *new)
     assert eventually(lambda: returning.get("/v1/kv/kept?raw")) == 1
     stays(lambda: not list(banned.data.glob("raft.left-*")), seconds=5)
+
+
+def test_only_the_command_of_doctor_grows_the_cluster(cluster):
+    grow(cluster, 2)
+    leader = cluster.leader()
+    finding = doctor.finds(leader, "many-voters", Summary="5 servers run")
+    advice.follow(cluster, leader, finding, token=cluster.operator)
+    doctor.is_well(leader)
+    for server in [one for one in cluster.servers if one is not leader][:2]:
+        server.kill()
+    stays(lambda: len(leader.voters()) == 5, seconds=15, pause=0.5)
+
+
+def test_the_setting_of_new_servers_grows_the_cluster_once(cluster):
+    leader = cluster.leader()
+    refused = leader.serai("operator", "autopilot", "set-voters", "5", check=False)
+    assert "add the new servers first" in refused.stderr
+    new = [cluster.add("server") for _ in range(2)]
+    for server in new:
+        server.config["bootstrap_expect"] = 5
+        server.start()
+    wait_for_voters(*cluster.servers)
+    doctor.is_well(leader)
+    for server in new:
+        leave(server)
+    eventually(lambda: leader.log.read_text().count("autopilot keeps this number") >= 2)
+    for server in new:
+        server.start()
+    doctor.finds(leader, "many-voters", Summary="5 servers run")
 
 
 def test_a_server_returns_after_force_leave_but_not_after_remove_peer(cluster):

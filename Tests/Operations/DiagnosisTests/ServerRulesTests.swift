@@ -167,6 +167,14 @@ import Testing
         #expect(ward.found == ["few-voters s1"])
     }
 
+    @Test(arguments: [(3, 3, nil), (4, 3, 5), (5, 3, 5), (5, 5, nil), (5, nil, nil)] as [(Int, Int?, Int?)])
+    func surplusServersNameTheCommandThatGrowsTheCluster(servers: Int, intended: Int?, grown: Int?) {
+        var ward = Ward(servers: servers)
+        ward.standing("s1") { $0.intendedVoters = intended }
+        let expected = grown.map { ["serai operator autopilot set-voters \($0)"] } ?? []
+        #expect(ward.report.findings.map(\.command) == expected)
+    }
+
     @Test func theThirdChangeOfLeaderIsAFinding() {
         var ward = Ward()
         ward.standing("s2") { $0.newLeaders = ["s2", "s1"] }

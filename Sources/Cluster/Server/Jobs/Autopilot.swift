@@ -2,6 +2,7 @@ import Admission
 import ClusterAPI
 import Logging
 import Protocol
+import Raft
 import Registry
 import Replica
 import Synchronization
@@ -31,7 +32,8 @@ struct Autopilot<Ports: MemberPorts>: RepeatedJob {
 
     func work() async throws {
         guard self.server.isLeader else {
-            return self.server.observations.stability.withLock { $0 = ServerStability() }
+            self.server.observations.stability.withLock { $0 = ServerStability() }
+            return try await self.raiseIntendedVoters()
         }
         if self.stored.document == nil { await self.storeSettings() }
         let servers: [DeadServers.Candidate] = await self.examine(at: self.server.surroundings.now())
@@ -45,14 +47,28 @@ struct Autopilot<Ports: MemberPorts>: RepeatedJob {
 
     private func recordIntendedVoters(among servers: [DeadServers.Candidate], in registry: Registry) async throws -> Int
     {
-        let stored: Int? = IntendedVoters.stored(in: registry)
-        let count: Int = IntendedVoters.next(after: stored, expected: self.server.expectedVoters, servers: servers)
-        guard count != stored, registry.hasDocuments, stored != nil || servers.count >= IntendedVoters.minimum else {
-            return count
+        let (stored, voters): (IntendedVoters?, Int) = (IntendedVoters(in: registry), servers.count(where: \.isVoter))
+        let next: IntendedVoters = (stored ?? IntendedVoters()).lowered(toVoters: voters)
+            .raised(bySetting: self.server.expectedVoters, voters: voters)
+        if next != stored, registry.hasDocuments, stored != nil || servers.count >= IntendedVoters.minimum {
+            try await self.store(next, after: registry)
         }
-        try await self.server.write(DocumentStore.putting(IntendedVoters.document(count, in: registry)))
-        self.server.logger.info("autopilot keeps this number of voters", metadata: ["voters": "\(count)"])
-        return count
+        return next.count
+    }
+
+    /// When a cluster grows, only the new servers may have the higher `bootstrap_expect`.
+    private func raiseIntendedVoters() async throws {
+        guard self.server.expectedVoters > IntendedVoters.minimum, let view = self.server.currentView, view.knownLeader,
+            let stored = IntendedVoters(in: view.registry)
+        else { return }
+        let next: IntendedVoters = stored.raised(
+            bySetting: self.server.expectedVoters, voters: self.server.currentConfiguration.voters.count)
+        if next != stored, stored.setting != nil { try await self.store(next, after: view.registry) }
+    }
+
+    private func store(_ intended: IntendedVoters, after registry: Registry) async throws {
+        try await self.server.write(intended.command(after: registry))
+        self.server.logger.info("autopilot keeps this number of voters", metadata: ["voters": "\(intended.count)"])
     }
 
     /// A permit ends when a healthy server has its name, or when there are too many newer ones.

@@ -25,6 +25,8 @@ public struct ServerStatus: Sendable, Equatable, Codable {
     public var members: [Member] = []
     /// `bootstrap_expect`.
     public var expectedVoters: Int = 0
+    /// The number of voters below which autopilot removes no dead server. Nil until the cluster has had three servers.
+    public var intendedVoters: Int?
     /// The id of the leader, if the server has heard from it in the last seconds.
     public var leader: String?
     /// The names of the servers that have taken the lead from another one in the last `memory`.

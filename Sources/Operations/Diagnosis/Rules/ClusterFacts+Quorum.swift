@@ -7,7 +7,7 @@ extension ClusterFacts {
             return [finding]
         }
         guard self.hasLeader else { return [self.noLeader(naming: \.name)] }
-        return [self.unreachableServers, self.fewVoters, self.unstableLeader].compactMap { $0 }
+        return [self.unreachableServers, self.fewVoters, self.manyVoters, self.unstableLeader].compactMap { $0 }
     }
 
     /// The finding that no server or no leader is there, without the names of nodes.
@@ -188,6 +188,18 @@ extension ClusterFacts {
             command: Words.command(
                 Shell.line("sudo serai cluster token -role server -key \(path: key)"),
                 on: [(self.leader ?? voters[0]).host]))
+    }
+
+    private var manyVoters: Finding? {
+        let running: Int = self.voters.count(where: \.isAlive)
+        guard let intended = self.leader?.standing?.intendedVoters, running > intended else { return nil }
+        return Finding(
+            "many-voters", .warning, subjects: [],
+            summary: "\(running) servers run, and the cluster is meant to have \(intended). "
+                + "Autopilot removes dead ones down to that number.",
+            remedy: "If you replace servers, stop the old ones, one at a time. "
+                + "If the cluster is to grow to \(running | 1), run the command.",
+            command: "serai operator autopilot set-voters \(running | 1)")
     }
 
     private var unstableLeader: Finding? {

@@ -9,7 +9,7 @@ import Units
 struct OperatorAutopilot: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "autopilot", abstract: "Shows and changes the autopilot configuration",
-        subcommands: [AutopilotGet.self, AutopilotSet.self, AutopilotState.self])
+        subcommands: [AutopilotGet.self, AutopilotSet.self, AutopilotSetVoters.self, AutopilotState.self])
 }
 
 extension AutopilotConfiguration {
@@ -22,6 +22,24 @@ extension AutopilotConfiguration {
             "DisableUpgradeMigration = \(self.DisableUpgradeMigration)",
             "UpgradeVersionTag = \"\(self.UpgradeVersionTag)\"",
         ]
+    }
+}
+
+struct AutopilotSetVoters: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = .init(
+        commandName: "set-voters", abstract: "Sets the number of servers that the cluster is meant to have",
+        discussion: """
+            Autopilot removes dead servers down to this number. Run the command after you have added servers for good. \
+            When you remove servers, the number falls by itself.
+            """)
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Argument(help: "The number of voters, such as 5.") var count: UInt32
+
+    func run() async throws {
+        _ = try await self.api.client().demand(
+            .PUT, "/v1/operator/autopilot/voters", body: Array(#"{"Voters": \#(self.count)}"#.utf8),
+            failing: "Error setting the number of voters")
+        self.api.showDone("Autopilot keeps \(self.count) voters")
     }
 }
 

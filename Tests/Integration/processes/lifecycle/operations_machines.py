@@ -109,6 +109,8 @@ def grow(site: Deployment) -> None:
     if len(site.servers) == 5:
         shrink(site)
     site.join_servers(2)
+    if site.program == SERAI:
+        site.leader().serai("operator", "autopilot", "set-voters", "5")
 
 
 @operation(logs=REMOVED)
