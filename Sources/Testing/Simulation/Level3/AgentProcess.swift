@@ -178,7 +178,7 @@ final class AgentProcess: @unchecked Sendable {
         case .rightsChanged(let index):
             self.callers.noteChange(at: index)
             guard let inquiry = self.callers.nextCatchUp() else { break }
-            self.forward(inquiry.request, until: self.now + .milliseconds(500)) { reply in
+            self.forward(inquiry.request, until: self.now + KnownCallers.askingTime) { reply in
                 self.callers.caughtUp(inquiry, reply)
                 self.noteRights()
             }
