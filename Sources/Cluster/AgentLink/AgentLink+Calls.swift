@@ -256,7 +256,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
     public var peerNames: [String] { self.state.withLock { $0.peers } }
     public var primaryDatacenter: String? { self.state.withLock { $0.primary.isEmpty ? nil : $0.primary } }
 
-    public var isInCatalog: Bool { self.state.withLock { $0.standIn?.isInCatalog ?? $0.core.isInCatalog } }
+    public var isInCatalog: Bool { self.state.withLock { $0.core.isInCatalog } }
     /// True once a server has had this node as failed when this process asked for a lease.
     public var hasFailed: Bool { self.state.withLock { $0.hasFailed } }
 

@@ -13,11 +13,10 @@ import Units
 
 // The shell around `HomeCluster`.
 extension AgentLink {
-    /// The server of an empty cluster. See `HomeCluster.Verdict.empty`.
-    struct StandIn {
-        let address: String
-        let isInCatalog: Bool
-    }
+    private static let accepting: String = "serai cluster accept-empty"
+    static let onlyEmptyServers: ClusterError = .unavailable(
+        "only new servers respond, and they lack this cluster's data: restore a backup, or start the old servers. "
+            + "If they are empty on purpose, run: \(AgentLink.accepting)")
 
     private static let homeFile: String = "last-cluster.json"
 
@@ -45,35 +44,14 @@ extension AgentLink {
     /// The wall clock at the start, plus the time since.
     private var steadyTime: UInt64 { self.clockOrigin &+ SystemClock.now().rawValue }
 
-    /// Without default deny, agents and programs fill new servers before the restore. Config entries return only with the backup,
-    /// so proxies would lose their intentions and routes. A server that does not respond counts as one without entries.
-    private func lacksEntries(_ cluster: PeerCluster, at address: String, _ pool: PeerPool) async -> Bool {
-        let kinds: [String] = self.settings.kindsThatDecideCalls
-        guard !cluster.isEmpty, self.state.withLock({ $0.home.isFoundedAnew(cluster) }),
-            self.views.hasDocuments(of: kinds)
-        else { return false }
-        let topic: ViewTopic = .documents(kinds: kinds)
-        var request: PeerRequest = .init()
-        (request.view.kind, request.view.key) = (topic.kind, Data(topic.key))
-        var rows: PartialRegistry = .init()
-        guard let response = await pool.ask(request, of: address, timeout: .seconds(2)),
-            (try? rows.apply(Array(response.view.difference))) != nil
-        else { return true }
-        return kinds.allSatisfy { rows.registry.documents($0).value.isEmpty }
-    }
-
     /// Throws unless the agent may use the server that has granted this lease.
-    func demandHome(_ lease: PeerResponse, at address: String, _ pool: PeerPool) async throws(TransportError) {
-        let lacksEntries: Bool = await self.lacksEntries(lease.ack.cluster, at: address, pool)
+    func demandHome(_ lease: PeerResponse, at address: String, _ pool: PeerPool) throws(TransportError) {
         let (verdict, hasChanged, isNews): (HomeCluster.Verdict, Bool, Bool) = self.state.withLock { state in
             let before: HomeCluster.Stored = state.home.stored
             let verdict: HomeCluster.Verdict = state.home.judge(
-                lease.ack.cluster, servers: Array(lease.ack.servers.prefix(32)),
-                lacksEntries: lacksEntries, at: self.steadyTime)
+                lease.ack.cluster, servers: Array(lease.ack.servers.prefix(32)), at: self.steadyTime)
             let hadStandIn: Bool = state.standIn != nil
-            if verdict == .empty, state.standIn?.address ?? address == address {
-                state.standIn = StandIn(address: address, isInCatalog: lease.errorCode != NodeProtocol.unknownNode)
-            }
+            if verdict == .empty, !hadStandIn { state.standIn = address }
             return (verdict, state.home.stored.differs(from: before), verdict == .empty && !hadStandIn)
         }
         if hasChanged { self.storeHome() }
@@ -90,7 +68,7 @@ extension AgentLink {
         case .secondCluster:
             reason = "a server belongs to a second cluster with the same key: this agent waits for its own"
         case .empty:
-            reason = "only an empty cluster responds: this agent keeps its views until a restore or the first write"
+            reason = "only an empty cluster responds: this agent keeps its views until a restore, or \(Self.accepting)"
         }
         if self.homeWarnings.isNew(reason, of: "") {
             self.logger.warning("\(reason)", metadata: ["address": "\(address)"])
@@ -101,21 +79,9 @@ extension AgentLink {
     /// The server has not granted the lease.
     func noteNoLease(at address: String, _ error: TransportError?) {
         self.state.withLock { state in
-            if state.standIn?.address == address { state.dismissStandIn() }
+            if state.standIn == address { state.dismissStandIn() }
             if case .refused(_, _, .serverBeforeRecovery) = error { state.home.noteSuperseded(address) }
         }
-    }
-
-    public func noteWriter(_ token: String, from sender: TokenSender) async {
-        let (address, pool, changes): (String?, PeerPool?, LogIndex) = self.state.withLock {
-            ($0.standIn?.address, $0.connections?.pool, $0.changes)
-        }
-        guard let address, let pool, !token.isEmpty else { return }
-        var request = PeerRequest()
-        request.http = CallerQuestions.rights(of: token, since: 0, client: sender.address)
-        guard await pool.ask(request, of: address, timeout: .seconds(1))?.http.status == 200 else { return }
-        self.state.withLock { $0.home.acceptEmpty() }
-        _ = await self.serverChanges.wait(for: [], after: changes, timeout: .seconds(3))
     }
 
     var findingOfEmptyCluster: Finding? {
@@ -125,8 +91,7 @@ extension AgentLink {
             summary:
                 "Only new, empty servers respond. This agent keeps the services and permissions that it knew before.",
             remedy:
-                "Restore a backup, or start the old servers. If the cluster is empty on purpose, the agent follows it after the "
-                + "first key, service, policy or token is written. If its proxies depend on config entries, it waits for the first of those.",
+                "Restore a backup, or start the old servers. If the cluster is empty on purpose, run \(Self.accepting).",
             command: "serai snapshot restore backup.snap")
     }
 
@@ -159,7 +124,7 @@ extension AgentLink {
 extension AgentLink.State {
     /// A restore may still wait for its response there, so the connection stays for a while.
     mutating func dismissStandIn() {
-        if let standIn = self.standIn.take() { self.core.retire(standIn.address, at: SystemClock.now()) }
+        if let standIn = self.standIn.take() { self.core.retire(standIn, at: SystemClock.now()) }
     }
 }
 
@@ -171,17 +136,16 @@ extension HomeCluster.Stored {
             (known.began, known.lastLease) = (0, known.lastLease / Nanoseconds.seconds(600).rawValue)
             return known
         }
-        return self.former != other.former || rounded(self.present) != rounded(other.present)
+        return self.former != other.former || self.refused != other.refused
+            || rounded(self.present) != rounded(other.present)
     }
 }
 
 extension PeerRequest {
-    /// True if the response changes nothing that the agent keeps for an outage.
+    /// True for the requests with which an operator ends the wait for an empty cluster.
     var suitsStandIn: Bool {
-        switch self.kind {
-        case .http(let http): !NodePath.all.contains { http.target.hasPrefix("\($0)") }
-        case .propose, .nodeCatalog: true
-        default: false
-        }
+        guard case .http(let http) = self.kind, http.method != "GET" else { return false }
+        return ["/v1/acl/bootstrap", "/v1/snapshot", "/v1/snapshot/preview", "/v1/operator/accept-empty"]
+            .contains(String(http.target.prefix { $0 != "?" }))
     }
 }

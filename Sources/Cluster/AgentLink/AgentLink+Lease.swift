@@ -87,7 +87,7 @@ extension AgentLink {
         case .askLease(let address, let isFirst, let number):
             Task { inputs.yield(.answered(number, await self.askLease(of: address, isFirst: isFirst, connections))) }
         case .close(let address):
-            if self.state.withLock({ $0.standIn?.address != address && $0.core.retiring[address] == nil }) {
+            if self.state.withLock({ $0.standIn != address && $0.core.retiring[address] == nil }) {
                 connections.pool.close(address)
             }
         case .announce(let event):
@@ -122,7 +122,7 @@ extension AgentLink {
                 throw error
             }
             if response.error.isEmpty {
-                try await self.demandHome(response, at: address, connections.pool)
+                try self.demandHome(response, at: address, connections.pool)
             } else {
                 self.noteNoLease(at: address, nil)
             }

@@ -51,7 +51,8 @@ public final class AgentLink: Sendable {
         var connections: Connections?
         var core: LinkCore
         var home: HomeCluster
-        var standIn: StandIn?
+        /// The address of a server of an empty cluster. See `HomeCluster.Verdict.empty`.
+        var standIn: String?
         var nextLookBack: Instant = .start
         var calls: UInt64 = 0
         var changes: LogIndex = .zero
@@ -88,7 +89,7 @@ public final class AgentLink: Sendable {
 
         func server(for request: PeerRequest) -> String? {
             if self.isStopping || self.hasGivenUp { return nil }
-            return self.core.server ?? self.standIn.flatMap { request.suitsStandIn ? $0.address : nil }
+            return self.core.server ?? (request.suitsStandIn ? self.standIn : nil)
         }
     }
 
@@ -385,7 +386,9 @@ public final class AgentLink: Sendable {
     }
 
     /// Why no server is in use.
-    var withoutServer: ClusterError { self.state.withLock { $0.core.withoutServer } }
+    var withoutServer: ClusterError {
+        self.state.withLock { $0.standIn == nil ? $0.core.withoutServer : Self.onlyEmptyServers }
+    }
 
     /// Writes the views whenever they ask for it, until they stop.
     private func saveViews(in file: ViewsFile) async {

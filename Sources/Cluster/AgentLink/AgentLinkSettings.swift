@@ -39,8 +39,6 @@ public struct AgentLinkSettings: Sendable {
     /// The event loops of the cluster's own connections. Nil to share those of clients.
     public var clusterLoops: (any EventLoopGroup)?
     public var views = ViewSettings()
-    /// An agent that has config entries of these kinds does not follow new servers without any.
-    public var kindsThatDecideCalls: [String] = []
     /// Ends the process after an error that a retry can't solve.
     public var fatal: @Sendable (String) -> Void
     /// The agent stands still in this before each round of a search. For a process with thousands of agents.

@@ -82,8 +82,6 @@ public final class AgentViews: FollowedViews {
     public var size: (views: Int, bytes: Int) { self.state.withLock { $0.known.size } }
     public var greatestAge: Nanoseconds? { self.change { $0.greatestAge(at: $1) }.value }
 
-    func hasDocuments(of kinds: [String]) -> Bool { self.state.withLock { $0.known.hasDocuments(of: kinds) } }
-
     var shownIndex: LogIndex { self.state.withLock { $0.known.shownIndex } }
 
     /// The topic's newest state. The first request for a topic waits for the rows. It throws if they don't arrive soon,

@@ -154,16 +154,10 @@ public protocol RequestForwarder: HTTPForwarder {
     func forward(
         dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String, settings: [UInt8]
     ) async throws(ClusterError) -> [UInt8]
-
-    /// A client wants to change something on this agent. If only an empty cluster responds and knows the token, that cluster is
-    /// empty on purpose, and the agent follows it.
-    func noteWriter(_ token: String, from sender: TokenSender) async
 }
 
 extension RequestForwarder {
     public var isAway: Bool { false }
-
-    public func noteWriter(_ token: String, from sender: TokenSender) async {}
 
     /// Forwards one of the agent's own requests. Only reads are sent again.
     public func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse

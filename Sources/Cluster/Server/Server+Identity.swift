@@ -28,7 +28,9 @@ extension Server {
         }
     }
 
-    var cluster: PeerCluster { Self.cluster(self.clusterID, in: self.settings.datacenter, self.loop, self.generations) }
+    public var cluster: PeerCluster {
+        Self.cluster(self.clusterID, in: self.settings.datacenter, self.loop, self.generations)
+    }
 
     private static func cluster(
         _ id: String, in datacenter: String, _ loop: ReplicaLoop, _ generations: GenerationGate
@@ -38,6 +40,7 @@ extension Server {
         }
         var cluster = PeerCluster()
         (cluster.datacenter, cluster.isLed, cluster.isEmpty) = (datacenter, isLed, state.registry.holdsNoData)
+        (cluster.isUnrestored, cluster.isAccepted) = (state.registry.restoreIndex == 0, state.registry.isAccepted)
         cluster.founding = state.registry.founding(ofCluster: id)?.rawValue ?? 0
         guard let history = state.registry.history(ofCluster: id) else { return cluster }
         // The log's time stands still during the outage before a recovery.

@@ -93,12 +93,6 @@ public struct KnownViews: Sendable {
     /// The index of the newest state that any view has shown in this history.
     public var shownIndex: LogIndex { self.position.applied }
 
-    public func hasDocuments(of kinds: [String]) -> Bool {
-        self.views.contains { topic, view in
-            topic.isOfDocuments && kinds.contains { !view.rows.registry.documents($0).value.isEmpty }
-        }
-    }
-
     /// Returns what the shell must do after the calls since the last time.
     public mutating func takeDirectives() -> [Directive] {
         defer { self.directives = [] }

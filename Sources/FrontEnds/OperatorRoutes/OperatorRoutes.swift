@@ -98,6 +98,9 @@ public struct OperatorRoutes {
                 .post, "/v1/snapshot/preview", self.snapshots.preview, of: .operator, needs: .single(.write, .acl),
                 body: .stream, audit: .read, retry: .read),
             Route(
+                .put, "/v1/operator/accept-empty", SnapshotHandlers.acceptEmpty, of: .operator,
+                needs: .single(.write, .acl)),
+            Route(
                 .get, "/v1/operator/backups", self.snapshots.scheduled, of: .operator, needs: .single(.read, .operator)),
             Route(
                 .get, "/v1/internal/debug/log", self.debug.log, of: .operator, needs: .single(.read, .operator),

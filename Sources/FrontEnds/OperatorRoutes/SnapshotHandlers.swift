@@ -80,6 +80,14 @@ struct SnapshotHandlers {
         return .json(request, sorting: preview)
     }
 
+    /// Says that no restore will come. Agents then give up their tokens and intentions, so it needs the right to restore.
+    static func acceptEmpty(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let isWritten: Bool = try await api.write(request, needs: .write(.acl)) { documents throws(ClusterError) in
+            try await documents.put(Registry.acceptance)
+        }
+        return .bool(request, isWritten)
+    }
+
     /// `GET /v1/operator/backups`. It needs no leader.
     func scheduled(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         .json(request, sorting: self.snapshot.scheduled)

@@ -99,9 +99,6 @@ extension RunningAgent {
         settings.dnsPort = configuration.ports.dns ?? 0
         settings.servedNames = self.servedNames(configuration)
         settings.isDrill = configuration.isDrill
-        // `config_entries.bootstrap` gives new servers the defaults again.
-        let defaults: [ConfigEntry.Kind] = [.mesh, .proxyDefaults, .serviceDefaults]
-        settings.kindsThatDecideCalls = ConfigEntry.Kind.allCases.filter { !defaults.contains($0) }.map(\.rawValue)
         settings.introduction = AgentJoining.introduction(configuration, logger)
         settings.trustedCluster = { [files = configuration.introduction] in files?.clusterID }
         if token != nil, settings.introduction != nil {

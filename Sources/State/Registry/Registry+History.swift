@@ -24,6 +24,11 @@ extension Registry {
     /// The index of the last restore; 0 if there was none.
     public var restoreIndex: UInt64 { self.tableIndexes.restore }
 
+    /// With this document, an operator says that the cluster was founded empty on purpose.
+    public static var acceptance: Document { Document(kind: "founding", name: "accepted", body: []) }
+
+    public var isAccepted: Bool { self.documents.contains(documentKey(Self.acceptance.kind, Self.acceptance.name)) }
+
     /// Nil from the beginning of a history until a leader has given it an id.
     public func history(ofCluster cluster: String) -> HistoryID? {
         self.historyBody(ofCluster: cluster).flatMap { HistoryID($0.suffix(8).reduce(0) { $0 << 8 | UInt64($1) }) }

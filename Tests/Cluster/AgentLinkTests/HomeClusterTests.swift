@@ -9,6 +9,8 @@ struct HomeClusterTests {
         var history: UInt64 = 2
         var began: UInt64
         var isEmpty = false
+        var isUnrestored = false
+        var isAccepted = false
         var servers = ["x", "y", "z"]
         var datacenter = "eu"
 
@@ -18,6 +20,7 @@ struct HomeClusterTests {
                 self.founding, self.history, (time - self.began) * 1_000_000_000
             )
             (cluster.isLed, cluster.isEmpty, cluster.datacenter) = (true, self.isEmpty, self.datacenter)
+            (cluster.isUnrestored, cluster.isAccepted) = (self.isUnrestored, self.isAccepted)
             return cluster
         }
 
@@ -34,9 +37,13 @@ struct HomeClusterTests {
         ("a restore into new servers", Offer(began: 2000), 3, false),
         ("a drill", Offer(began: 1500), 60, true),
         ("production, for the agent of a drill", Offer(began: 10), 10, true),
-        ("a second cluster", Offer(founding: 2, began: 1500), 600, true),
-        ("a rebuilt cluster in use", Offer(founding: 2, began: 2000), 3, true),
-        ("empty servers in place", Offer(founding: 2, began: 2000, isEmpty: true, servers: own.servers), 1800, false),
+        ("a second cluster with a foreign backup", Offer(founding: 2, began: 1500), 60, true),
+        ("new servers with a foreign backup", Offer(founding: 2, began: 2000), 3, true),
+        (
+            "the first cluster, for an agent that went astray", Offer(founding: 2, began: 10, isUnrestored: true), 10,
+            true
+        ),
+        ("accepted servers", Offer(founding: 2, began: 2000, isEmpty: true, isAccepted: true), 3, false),
         ("a member with another datacenter", Offer(history: 1, began: 1000, datacenter: "dc1"), 3, false),
     ]
 
@@ -57,6 +64,25 @@ struct HomeClusterTests {
         let hasReturned = home.returns(to: Self.own.cluster(at: 5000), servers: Self.own.servers, at: 5_000_000_000_000)
         let isKept = offer.isTaken(by: &home, at: 5001)
         #expect(hasReturned == returns && isKept != returns, "\(name)")
+    }
+
+    /// Programs may have written there, or an operator may have restored their own empty backup.
+    @Test(arguments: [(true, true), (false, true), (true, false)], [["a", "b", "c"], ["x"]])
+    func newServersWithoutTheDataAreAnOutageUntilTheyAreAccepted(state: (Bool, Bool), servers: [String]) {
+        for began in [1500, 2000] as [UInt64] {
+            var home = self.settled()
+            var offer = Offer(founding: 2, began: began, isEmpty: state.0, isUnrestored: state.1, servers: servers)
+            let year: UInt64 = 365 * 86_400
+            let verdicts = [2100, year].map {
+                home.judge(offer.cluster(at: $0), servers: servers, at: $0 * 1_000_000_000)
+            }
+            // The restore of their own backup, which has what programs have written.
+            (offer.history, offer.isEmpty, offer.isUnrestored) = (3, false, false)
+            #expect(home.judge(offer.cluster(at: year), servers: servers, at: year * 1_000_000_000) == .empty)
+            offer.isAccepted = true
+            let isTaken = offer.isTaken(by: &home, at: year)
+            #expect(verdicts == [.empty, .empty] && isTaken && home.stored.former == nil)
+        }
     }
 
     @Test func theWaitEndsWhenAnOwnServerHasStoppedForASuccessor() {

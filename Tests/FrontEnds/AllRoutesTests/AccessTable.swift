@@ -244,6 +244,7 @@ extension AccessRow {
         .init("GET /v1/operator/autopilot/health", "operator:read", answer: nil),
         .init("GET /v1/operator/autopilot/state", "operator:read", answer: nil),
         .init("GET /v1/operator/cluster-key", "operator:read", answer: nil),
+        .init("PUT /v1/operator/accept-empty", "acl:write"),
         .init("PUT /v1/operator/cluster-key", "acl:write", answer: nil),
         .init("GET /v1/peerings", "peering:read"),
         .init("GET /v1/peering/*", "peering:read", answer: "404"),

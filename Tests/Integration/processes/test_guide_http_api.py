@@ -217,6 +217,7 @@ def test_journal_and_backups(cluster, reader, folder):
     apply(agent, reader.example("POST /v1/snapshot/plan"))
     assert agent.ask(f"{key}?raw").text == "db-1.internal"
     reader.example("GET /v1/operator/backups")
+    reader.example("PUT /v1/operator/accept-empty")
 
 
 def test_cluster(cluster, reader):

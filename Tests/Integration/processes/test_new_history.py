@@ -70,9 +70,7 @@ def test_a_backup_is_restored_into_new_servers(folder, setting, envoy):
                 shutil.rmtree(server.data)
             for server in cluster.servers:
                 server.start(wait=False)
-            # Agents with proxies keep their views until somebody writes data and an entry to the empty cluster.
-            eventually(lambda: first.put("/v1/kv/used"))
-            first.put("/v1/config", {"Kind": "service-resolver", "Name": "used"})
+            eventually(lambda: first.put("/v1/operator/accept-empty"))
             assert waiting.result().status in (200, 403)
 
         # The new servers have another CA, and don't know the tokens of the proxies.

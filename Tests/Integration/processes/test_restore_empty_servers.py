@@ -8,7 +8,7 @@ import json
 import advice
 import doctor
 import pytest
-from harness import OPEN, PRODUCTION, SERAI, Cluster, Load, Mesh, Setting, eventually, run, stays
+from harness import OPEN, PRODUCTION, SERAI, Cluster, Load, Mesh, Setting, Token, eventually, run, stays
 from rivals import add_agent, addresses, found, side, walled
 
 KEEPS = "only an empty cluster responds"
@@ -40,6 +40,9 @@ def test_dns_and_the_mesh_go_on_until_the_restore(folder, envoy):
         with Load(lambda: web.call("api"), pause=0.1):
             rebuild(cluster)
             finding = doctor.finds(agent, "cluster-empty")
+            for method, path in [("GET", "kv/side"), ("PUT", "kv/side?cas=0"), ("GET", "snapshot")]:
+                refused = agent.ask(f"/v1/{path}", method, timeout=30)
+                assert refused.status == 503 and "serai cluster accept-empty" in refused.text, refused
             # The newest file in a store of backups may be that of the empty servers.
             for verb in ("save", "restore"):
                 cluster.leader().serai("snapshot", verb, folder / "empty.snap")
@@ -49,7 +52,7 @@ def test_dns_and_the_mesh_go_on_until_the_restore(folder, envoy):
             stays(lambda: agent.dig("api.service.consul") == known and side(agent) == "old", seconds=3)
 
 
-@pytest.mark.parametrize("ending", ["restore", "entry"])
+@pytest.mark.parametrize("ending", ["restore", "acceptance"])
 def test_without_access_control_proxies_keep_their_entries(folder, envoy, ending):
     with Cluster(folder, OPEN.sized(servers=1, agents=2)) as cluster, Mesh(cluster, envoy) as mesh:
         agent, server = cluster.agent(), cluster.servers[0]
@@ -66,23 +69,25 @@ def test_without_access_control_proxies_keep_their_entries(folder, envoy, ending
             return web.call("api").ok and not guest.call("api", timeout=2).ok
 
         rebuild(cluster)
-        # Agents and programs fill the new servers.
-        eventually(lambda: {"api", "web"} <= set(server.get("/v1/catalog/services")))
-        agent.put("/v1/kv/lock", "1")
+        # A program beside the new servers writes to them.
+        server.put("/v1/kv/lock", "1")
+        for verb in ("save", "restore"):
+            server.serai("snapshot", verb, folder / "own.snap")
         stays(is_as_before, seconds=8)
+        assert set(server.get("/v1/catalog/services")) == {"consul"}
         doctor.finds(agent, "cluster-empty")
         if ending == "restore":
             server.serai("snapshot", "restore", folder / "backup.snap")
         else:
             server.put("/v1/config", deny)
+            server.serai("cluster", "accept-empty")
         eventually(lambda: all(node.logged("the servers have another history") for node in cluster.agents))
-        if ending == "entry":
+        if ending == "acceptance":
             eventually(is_as_before)
         stays(is_as_before, seconds=3)
 
 
-@pytest.mark.parametrize("path", ["/v1/kv/first", "/v1/agent/service/register"])
-def test_a_cluster_that_is_empty_on_purpose_needs_no_further_step(folder, path):
+def test_a_cluster_that_is_empty_on_purpose_needs_one_command(folder):
     with Cluster(folder, Setting(servers=1, agents=1, bootstrap=True)) as cluster:
         cluster.expect("ACL not found", "bootstrapped")
         agent = cluster.agent()
@@ -90,9 +95,30 @@ def test_a_cluster_that_is_empty_on_purpose_needs_no_further_step(folder, path):
         eventually(lambda: '"isEmpty":false' in (agent.data / "last-cluster.json").read_text())
         rebuild(cluster)
         cluster.operate_with(cluster.keep(agent.put("/v1/acl/bootstrap")["SecretID"]))
-        agent.put(path, {"Name": "web"})
+        stranger = agent.ask("/v1/operator/accept-empty", "PUT", token=Token())
+        assert stranger.status == 403, stranger
+        agent.serai("cluster", "accept-empty")
         eventually(lambda: agent.logged("the servers have another history"))
         eventually(lambda: [one["Status"] for one in agent.get(f"/v1/health/node/{agent.name}")] == ["passing"])
+
+
+def test_agents_behind_a_closed_port_do_not_fail_after_the_restore(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 1)) as cluster:
+        server, agent = cluster.servers[0], cluster.agent()
+        agent.put("/v1/kv/side", "old")
+        server.serai("snapshot", "save", folder / "backup.snap")
+
+        def passes():
+            return [one["Status"] for one in server.get(f"/v1/health/node/{agent.name}")] == ["passing"]
+
+        with walled([server]):
+            server.wipe()
+            server.start()
+            eventually(lambda: server.get("/v1/acl/token/self"))
+            server.serai("snapshot", "restore", folder / "backup.snap")
+            stays(passes, seconds=14, pause=0.5)
+        eventually(lambda: side(agent) == "old")
+        assert passes()
 
 
 def test_an_agent_stays_away_from_a_second_cluster_that_a_late_firewall_rule_has_caused(folder):
@@ -167,6 +193,8 @@ def test_an_agent_returns_when_its_own_servers_do(folder):
         old.kill()
         new = found(cluster)
         new[0].put("/v1/kv/side", "new")
+        for verb in ("save", "restore"):
+            new[0].serai("snapshot", verb, folder / "other.snap")
         agent.config["retry_join"] = addresses(new)
         agent.start()
         assert side(agent) == "new"

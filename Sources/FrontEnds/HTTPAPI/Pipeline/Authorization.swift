@@ -52,8 +52,7 @@ extension HTTPAPI {
 
     /// Asks for the rights of a token that this process does not know yet.
     public func identify(_ request: APIRequest) async throws(APIError) -> Caller {
-        if request.method == .put { await self.forwarder?.noteWriter(request.token, from: request.tokenSender) }
-        return try await self.identify(request.token, from: request.tokenSender)
+        try await self.identify(request.token, from: request.tokenSender)
     }
 
     public func identify(_ token: String, from sender: TokenSender) async throws(APIError) -> Caller {

@@ -49,7 +49,8 @@ struct ClusterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "Manages the cluster's key and join tokens, and bans nodes",
         subcommands: [
-            ClusterInit.self, ClusterKeyStatus.self, ClusterListTokens.self, ClusterRevokeToken.self,
+            ClusterAcceptEmpty.self, ClusterInit.self, ClusterKeyStatus.self, ClusterListTokens.self,
+            ClusterRevokeToken.self,
             ClusterRotateKey.self, ClusterShutOut.self, ClusterToken.self,
         ])
 }
