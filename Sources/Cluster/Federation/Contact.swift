@@ -23,6 +23,7 @@ final class Contact: Sendable {
     let source: Mutex<(address: String?, age: (value: Nanoseconds, at: Instant)?)> = Mutex((nil, nil))
     /// The last failure of a request for views. Until `shown` it is reported even if all rows are fresh.
     let viewFailure: Mutex<(text: String, shown: Instant)?> = Mutex(nil)
+    let home: Mutex<LinkHome>
     let requests = RequestTracker(client: .random(in: 1 ... .max))
     private let ports: any FederationPorts
     private let record: Record
@@ -31,6 +32,7 @@ final class Contact: Sendable {
     init(_ link: Link, _ ports: any FederationPorts, access: AccessMode, files: FarViewFiles?, logger: Logger) {
         let record = Record(link)
         (self.record, self.ports) = (record, ports)
+        self.home = Mutex(LinkHome(link, at: SystemClock.now()))
         self.pool = ports.pool(for: LinkTrust { peer in record.link.withLock { $0.refusal(of: peer) } })
         var logger: Logger = logger
         logger[metadataKey: "remote"] = "\(link.name)"
@@ -47,6 +49,7 @@ final class Contact: Sendable {
 
     func update(_ link: Link) {
         self.record.link.withLock { $0 = link }
+        self.home.withLock { $0.update(link, at: SystemClock.now()) }
         if !link.isSuspended { self.dialer.dial(link.dialed) }
     }
 
@@ -73,12 +76,20 @@ final class Contact: Sendable {
                 .call(PeerRequest(.probe, probe), timeout: .nanoseconds(DialSettings.datacenter.timeout.rawValue))
                 .linkMessage()
         } catch let error as TransportError {
+            if case .refused(_, _, .serverBeforeRecovery) = error { self.home.withLock { $0.noteSuperseded(address) } }
             return .failed(DialFailure(error.dialKind, String(error.text(at: address).prefix(500))))
         } catch {
             return .failed(DialFailure(.declined, String("\(error)".prefix(500))))
         }
         guard response.own.isWellFormed, response.own.name == link.name else {
             return .failed(DialFailure(.refused, "\(address) is not configured with datacenter = \"\(link.name)\""))
+        }
+        if let history = response.history {
+            let (own, hasLeader): (Link, Bool) = (response.own, response.hasLeader)
+            let refusal: String? = self.home.withLock {
+                $0.refusal(of: history, own: own, hasLeader: hasLeader, at: SystemClock.now())
+            }
+            if let refusal { return .failed(DialFailure(.declined, "\(address): \(refusal)")) }
         }
         if response.roster == nil, response.rosterVersion == last?.rosterVersion { response.roster = last?.roster }
         return .answered(response, !response.hasLeader ? .leaderless : response.isLeader ? .leader : .follower)

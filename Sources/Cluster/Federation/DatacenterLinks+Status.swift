@@ -1,3 +1,4 @@
+import AgentLink
 import Certificates
 import ClusterAPI
 import Dialing
@@ -57,7 +58,7 @@ extension DatacenterLinks: DatacenterAPI {
             status.lastError =
                 link.isSuspended
                 ? "only a restored backup had this link: serai datacenter resume \(link.name) opens it"
-                : reach.failure(besides: reached.flatMap(\.addresses))
+                : reach.failure(besides: reached.flatMap(\.addresses) + (link.home?.former?.servers ?? []))
             if let there = reach.best.flatMap({ AccessMode(rawValue: $0.access) }), there != self.access {
                 status.warnings = ["\(link.name) has \(there.words), but \(self.name) has \(self.access.words)"]
             }

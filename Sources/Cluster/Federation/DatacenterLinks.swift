@@ -14,6 +14,7 @@ import Units
 public protocol FederationPorts: ServerAPI {
     var isLeader: Bool { get }
     var clusterID: String { get }
+    var cluster: PeerCluster { get }
     var authority: CertificateAuthority { get }
     var rpcAddress: String { get }
     var ownServers: [DatacenterStatus.Server] { get }
@@ -156,8 +157,9 @@ public final class DatacenterLinks: Sendable {
         func update(_ membership: inout Membership) {
             if restored != nil { membership.suspend(self.membership(Registry.restoredLinks, in: registry)) }
             for contact in known.contacts.values {
-                guard let said = contact.reach.best, said.hasLeader else { continue }
-                membership.learn(said.own, of: contact.link.id)
+                let home: LinkHome = contact.home.withLock { $0 }
+                guard let said = contact.reach.best, said.hasLeader, home.isCurrent(said.history) else { continue }
+                membership.learn(said.own, of: contact.link.id, home: home.record)
                 if let roster = said.roster, membership.primary?.id == contact.link.id {
                     membership.follow(roster, as: self.name)
                 }

@@ -1,3 +1,4 @@
+import AgentLink
 import ClusterAPI
 import FoundationEssentials
 import Transport
@@ -19,6 +20,8 @@ public struct Link: Codable, Sendable, Equatable {
     public var isSuspended: Bool = false
     /// Set while it says that a promotion has made it the primary: the number of that promotion.
     public var promotion: UInt32?
+    /// Which of the clusters with its key this link uses, and which one it returns to. See `LinkHome`.
+    public var home: HomeCluster.Stored?
 
     public static let addressesMax: Int = 16
 
@@ -27,7 +30,9 @@ public struct Link: Codable, Sendable, Equatable {
     }
 
     /// Where its servers are called.
-    var dialed: [String] { self.addresses.isEmpty ? self.servers.flatMap(\.addresses) : self.addresses }
+    var dialed: [String] {
+        self.addresses.isEmpty ? self.servers.flatMap(\.addresses) + (self.home?.former?.servers ?? []) : self.addresses
+    }
 
     public func admits(_ peer: LinkPeer) -> Bool { peer.cluster == self.cluster && self.pins.contains(peer.pin) }
 

@@ -62,6 +62,7 @@ public struct LinkDoor: LinkHandler {
         var response = ProbeResponse(
             own: self.links.own, hasLeader: self.hasLeader, isLeader: self.links.ports.isLeader && self.hasLeader,
             access: self.links.access.rawValue, storedPins: link.pins, rosterVersion: known.version)
+        response.history = FarHistory(self.links.ports.cluster)
         response.holdsCopy = self.links.copyStatus?.state == .held
         if let version = probe.rosterVersion, version != known.version, known.membership.primary == nil {
             response.roster = known.membership.roster

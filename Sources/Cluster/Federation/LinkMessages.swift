@@ -44,6 +44,8 @@ struct ProbeResponse: Codable, Sendable {
     var roster: Membership.Roster?
     /// True while its copy waits for an operator. It takes no shared writes then.
     var holdsCopy: Bool?
+    /// A server of 0.6.0 does not send it.
+    var history: FarHistory?
 }
 
 struct JoinRequest: Codable, Sendable {

@@ -1,3 +1,4 @@
+import AgentLink
 import ClusterAPI
 import Registry
 import Transport
@@ -205,8 +206,11 @@ public struct Membership: Codable, Sendable, Equatable {
 
     // MARK: - At both
 
-    public mutating func learn(_ said: Link, of id: String) {
-        for place in self.links.indices where self.links[place].id == id { self.links[place].learn(from: said) }
+    public mutating func learn(_ said: Link, of id: String, home: HomeCluster.Stored? = nil) {
+        for place in self.links.indices where self.links[place].id == id {
+            self.links[place].learn(from: said)
+            if let home { self.links[place].home = home }
+        }
     }
 
     /// Adds the links that only a restored backup has, unless they belong to another federation than the present ones.
@@ -236,7 +240,7 @@ public struct Membership: Codable, Sendable, Equatable {
             !self.links.contains(where: { $0.name == link.name || $0.cluster == link.cluster })
         else { return false }
         var link: Link = link.stored
-        (link.isPrimary, link.isSuspended) = (isPrimary, isSuspended)
+        (link.isPrimary, link.isSuspended, link.home) = (isPrimary, isSuspended, nil)
         self.links = (self.links + [link]).sorted { $0.name < $1.name }
         return true
     }
