@@ -109,7 +109,7 @@ def test_all_clocks_were_so_far_behind_that_the_new_certificates_have_expired(cl
 
 
 def test_an_agent_that_was_off_beyond_the_end_of_its_certificate_joins_again(folder):
-    with equip(Cluster(folder, Setting(servers=1, agents=1, subnet="127.0.1"))) as own:
+    with equip(Cluster(folder, Setting(servers=1, agents=1, tls=False, subnet="127.0.1"))) as own:
         own.expect("refus", "expired")
         server, agent, token = own.servers[0], own.agent(), folder / "keys/agent.token"
         token.unlink()
