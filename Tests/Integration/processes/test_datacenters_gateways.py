@@ -161,11 +161,14 @@ def test_only_the_mode_local_uses_the_own_gateways(world):
     def connections():
         return sum(one.stat("mesh_gateway_remote.default.dc2.downstream_cx_total") for one in world.gateways[0])
 
-    before = connections()
-    world.leads("db", FAR["db"], ["remote"])
-    assert connections() == before
-    world.leads("db", FAR["db"], ["local"])
-    assert connections() > before
+    # The agent probes the way to `shelf` through the same gateways, every 2 s.
+    calls = 60
+    for mode in MODES:
+        world.leads("db", FAR["db"], [mode])
+        before = connections()
+        assert all(world.webs[mode].call("db").ok for _ in range(calls))
+        counted = connections() - before
+        assert counted >= calls if mode == "local" else counted < calls / 4
 
 
 def test_direct_calls_fail(world):
