@@ -1,5 +1,5 @@
-# takes: 160 s
-"""`serai doctor` when something is behind or near its end: a server, a version, a backup, the mesh's CA."""
+# takes: 180 s
+"""`serai doctor` when something is behind or near its end: a server, a version, a backup, the mesh's CA, a token."""
 
 import json
 import pathlib
@@ -10,7 +10,9 @@ import time
 import advice
 import doctor
 from backups import into, wait_for_more
-from harness import PRODUCTION, SERAI, Cluster, Node, eventually, run
+from harness import OPEN, PRODUCTION, SERAI, Cluster, Node, eventually, run
+from machines import DAY, equip, set_clock
+from newcomers import enter, newcomer, offline_token, token_of
 
 # Each request checks the certificate that the node has now.
 Node.keeps_connections = False
@@ -128,3 +130,42 @@ def test_a_root_of_the_mesh_that_ends_soon(folder):
         files = {"ca.json": json.dumps({"Provider": "consul", "Config": settings})}
         advice.follow(cluster, agent, finding, files, token=cluster.token('operator = "write"'))
         doctor.is_well(agent)
+
+
+def test_join_tokens_that_end_soon(folder):
+    with equip(Cluster(folder, OPEN.sized(1, 0))) as cluster:
+        server, code = cluster.servers[0], "join-token-expiring"
+
+        def ending():
+            return {name for one in doctor.ask(server)["Findings"] if one["Code"] == code for name in one["Subjects"]}
+
+        def join(token):
+            node = newcomer(cluster, token)
+            enter(cluster, node)
+            node.serai("leave")
+            return token_of(cluster, node.name)["ID"]
+
+        eventually(lambda: server.name in server.serai("cluster", "list-tokens").stdout)
+        first = token_of(cluster, server.name)["ID"]
+        template = offline_token(cluster, "-days", 27)
+        of_agents = join(template)
+        join(offline_token(cluster, "-days", 27, "-once"))
+        assert not ending()
+
+        set_clock(server, 21 * DAY)
+        finding = doctor.finds(server, code, first, of_agents, Summary="6 days", Command="-role agent")
+        assert set(finding["Subjects"]) == {first, of_agents}
+        assert advice.follow(cluster, server, finding).startswith("serai-agent-")
+        assert ending() == {first}
+        successor = advice.follow(cluster, server, doctor.finds(server, code, first, Command="-role server"))
+        assert successor.startswith("serai-server-")
+
+        # Some template still has the old token.
+        set_clock(server, 0)
+        join(template)
+        set_clock(server, 21 * DAY)
+        doctor.finds(server, code, of_agents)
+        server.serai("cluster", "revoke-token", of_agents)
+        assert ending() == {first}
+        set_clock(server, 31 * DAY)
+        eventually(lambda: not ending())
