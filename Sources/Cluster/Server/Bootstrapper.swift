@@ -41,6 +41,8 @@ final class Bootstrapper: Sendable {
         var awaited: [String] = []
         /// The files that show that this server has left a cluster. Nil until it has looked for them.
         var leavingFiles: [String]?
+        /// The addresses of the servers whose last answer showed a cluster. Their silence does not mean that it is gone.
+        var clusterServers: Set<String> = []
         /// The leader's last reason not to add this server, and how often it was given in a row.
         var refusal: (text: String, count: Int) = ("", 0)
         /// The last refusal by a server of another datacenter or generation.
@@ -111,7 +113,8 @@ final class Bootstrapper: Sendable {
     private var oneUseToken: String { self.terms.flatMap { $0.isForOneUse ? $0.id : nil } ?? "" }
 
     func answer(_ prepare: PeerPrepare) async -> PeerResponse {
-        guard self.shown.withLock({ $0.leavingFiles }) == [] else { return .with { $0.prepare.promised = false } }
+        let isFree: Bool = self.shown.withLock { $0.leavingFiles == [] && $0.clusterServers.isEmpty }
+        guard isFree else { return .with { $0.prepare.promised = false } }
         let asked = Bootstrap.Promise(
             founder: NodeID(prepare.founder), ballot: prepare.ballot, configuration: prepare.configuration.configuration
         )
@@ -215,6 +218,7 @@ final class Bootstrapper: Sendable {
         // A spare address counts only if a server answers there.
         let others = listed.isEmpty ? answers.map(\.address) : listed
         let seesCluster = answers.contains(where: \.hasConfiguration_p)
+        let clusterServers: [String] = self.noteClusterServers(in: answers)
         // New servers that all lack the datacenter must not found a cluster beside the one that refuses them.
         if let mismatch = self.mismatch, !seesCluster { return .wait(mismatch) }
         if let recovered = self.generations.newest, !seesCluster {
@@ -226,6 +230,11 @@ final class Bootstrapper: Sendable {
             return .wait(
                 "this server has left a cluster, and none of its servers responds. Name one in retry_join. If all of them are lost, "
                     + "remove \(path), and restart this server to create a new cluster")
+        }
+        if !clusterServers.isEmpty, !seesCluster {
+            return .wait(
+                "the servers at \(clusterServers.joined(separator: ", ")) have a cluster, and do not respond now. "
+                    + "If it is gone for good, restart this server to create a new cluster")
         }
         if self.settings.expect > 1, !awaited.isEmpty, !seesCluster {
             // New servers that have found each other must not create a cluster beside one that a slower search finds.
@@ -243,6 +252,15 @@ final class Bootstrapper: Sendable {
         }
         let durable = self.durable
         return try await self.thread.run { durable.bootstrap.round(answers.map(\.bootstrap), asked: generation) }
+    }
+
+    /// Notes which servers have a cluster, and returns all that are known. One that answers with an empty log has lost its own.
+    private func noteClusterServers(in answers: [PeerProbeAnswer]) -> [String] {
+        self.shown.withLock { shown in
+            shown.clusterServers.subtract(answers.map(\.address))
+            shown.clusterServers.formUnion(answers.filter(\.hasConfiguration_p).map(\.address))
+            return shown.clusterServers.sorted()
+        }
     }
 
     /// Closes connections to addresses of servers that are also reachable at their reported address.

@@ -1,12 +1,14 @@
-# takes: 50 s
+# takes: 65 s
 """Three servers start in every order, with pauses and kills in between. They create exactly one cluster each time."""
 
+import dataclasses
 import itertools
 import random
+import signal
 import time
 
 import pytest
-from harness import OPEN, eventually
+from harness import OPEN, Cluster, eventually, stays
 from harness.waiting import SEED
 
 SETTING = OPEN.sized(servers=3)
@@ -51,3 +53,19 @@ def test_servers_create_one_cluster_and_a_wiped_server_creates_no_second(cluster
     first.start(wait=False)
     wait_for_one_leader(cluster)
     assert first.get("/v1/kv/round?raw") == number
+
+
+def test_servers_that_were_refused_create_no_cluster_while_the_real_one_is_silent(folder):
+    with Cluster(folder, dataclasses.replace(SETTING, subnet="127.0.1")) as own:
+        own.expect("refus", "was not added")
+        old = list(own.servers)
+        new = [own.add("server") for _ in old]
+        for server, namesake in zip(new, old, strict=True):
+            server.config["node_name"] = namesake.name
+            server.config["retry_join"] = [f"{one.host}:{one.port('server')}" for one in own.servers]
+            server.start(wait=False)
+            eventually(lambda server=server: server.logged("was not added to the cluster yet"))
+        for server in old:
+            server.send(signal.SIGSTOP)
+        eventually(lambda: all(server.logged("have a cluster, and do not respond now") for server in new))
+        stays(lambda: not any(server.logged("created the cluster") for server in new), seconds=4)
