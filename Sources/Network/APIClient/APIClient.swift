@@ -139,6 +139,7 @@ public struct APIClient: AgentAPI {
     private static func cause(of error: any Error) -> APIClientError.ConnectionFailure {
         switch error {
         case WebError.unanswered, WebError.cutOff: .closedByAgent
+        case let error as WebError where error.isCertificateOutOfDate: .certificateOutOfDate
         case let error as WebError where error.isInvalidCertificate: .invalidCertificate
         default: .other
         }

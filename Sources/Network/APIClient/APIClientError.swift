@@ -11,8 +11,10 @@ public enum APIClientError: Error, Sendable, Equatable, CustomStringConvertible 
 
     /// Why no response arrived.
     public enum ConnectionFailure: Sendable, Equatable {
-        /// The agent's certificate is untrusted, expired or for another name.
+        /// The agent's certificate is untrusted, or for another name.
         case invalidCertificate
+        /// The agent's certificate has expired, or is not valid yet.
+        case certificateOutOfDate
         case closedByAgent
         case other
     }

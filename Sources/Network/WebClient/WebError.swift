@@ -25,6 +25,14 @@ public enum WebError: Error, Sendable {
     /// The proxy has not connected the client to the server. The address has no credentials.
     indirect case proxy(address: String, WebError)
 
+    /// True if the server's certificate has expired, or is not valid yet.
+    public var isCertificateOutOfDate: Bool {
+        switch self {
+        case .unreachable(let cause), .insecure(let cause), .broken(let cause): cause is CertificateOutOfDate
+        default: false
+        }
+    }
+
     /// True if the server's certificate is untrusted, expired or for another name.
     public var isInvalidCertificate: Bool {
         switch self {

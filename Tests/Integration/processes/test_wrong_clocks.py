@@ -117,8 +117,14 @@ def test_an_agent_that_was_off_beyond_the_end_of_its_certificate_joins_again(fol
             node.kill()
             set_clock(node, 100 * DAY)
         server.start()
+        agent.config["ports"]["https"] = port = agent.config["ports"]["http"] + 1
         agent.start(wait=False)
         eventually(lambda: agent.logged("agent.token does not exist"))
+        flags = "-http-addr", f"https://{agent.host}:{port}", "-ca-file", agent.ca_file
+        eventually(
+            lambda: run(*agent.program, "doctor", *flags, check=False).stdout,
+            lambda said: "serai cluster token -role agent" in said,
+        )
         run(*server.program, "cluster", "token", "-role", "agent", "-key", server.data / "cluster.key", "-out", token)
         eventually(lambda: agent.logged("joined the cluster after the end of the certificate"))
 

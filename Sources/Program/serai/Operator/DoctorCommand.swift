@@ -108,7 +108,14 @@ struct DoctorCommand: AsyncParsableCommand {
         let secure: String = Shell.line(
             "serai doctor -http-addr \(value: base.replacing("http://", with: "https://")) -ca-file /run/serai/ca.pem")
         let advice: (remedy: String, command: String) =
-            if cause == .invalidCertificate {
+            if cause == .certificateOutOfDate {
+                (
+                    "The agent runs. Check the clocks first. If they are right, a client agent needs a join token: run the command "
+                        + "on another node, and put the token into this agent's join_token_file. "
+                        + "A certificate from tls.https.cert_file needs a new file and a reload instead.",
+                    "serai cluster token -role agent"
+                )
+            } else if cause == .invalidCertificate {
                 (
                     "The agent runs. Name the cluster's CA, and an address that its certificate has.",
                     secure
