@@ -64,6 +64,7 @@ public final class Examiner: Sendable {
         let now: Instant = SystemClock.now()
         var standing: ServerStatus = self.server.raftServerStatus
         standing.version = SeraiVersion.number
+        standing.copyHosts = self.server.copyHosts
         standing.uptime = now.since(self.started).inMilliseconds
         standing.behind = min(standing.behind, standing.uptime)
         standing.wallTime = SystemClock.wallMilliseconds

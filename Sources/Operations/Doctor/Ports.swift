@@ -25,6 +25,8 @@ public protocol ExaminedServer: ServerCalling, ServerAPI {
     var leaderInTerm: (name: String, term: UInt64)? { get }
     /// The client agents that have renewed their lease here in the last seconds.
     var leasedAgents: [String] { get }
+    /// The hosts of the copies of nodes that this server has refused.
+    var copyHosts: [String] { get }
 
     func connection(to address: String) throws(TransportError) -> PeerConnection
     /// When the server with this UUID last made a call to this one. Messages of Raft don't count.

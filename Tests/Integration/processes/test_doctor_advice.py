@@ -1,6 +1,7 @@
 # takes: 130 s
 """Causes a fault, follows doctor's advice, and sees the finding go."""
 
+import shutil
 import signal
 
 import advice
@@ -87,6 +88,27 @@ def test_a_new_cluster_that_lacks_servers(folder):
             doctor.is_well(first)
     finally:
         first.kill()
+
+
+def test_servers_from_an_image_with_a_used_data_directory(folder):
+    cluster = Cluster(folder, PRODUCTION.sized(3, 0))
+    first, *copies = cluster.servers
+    for server in cluster.servers:
+        # Of two servers with one id, the caller counts as the copy.
+        server.config["retry_join"] = server.config["retry_join"][:1]
+    try:
+        first.start(wait=False)
+        eventually(lambda: first.logged("no cluster yet"))
+        first.kill()
+        for server in copies:
+            shutil.copytree(first.data, server.data)
+        for server in cluster.servers:
+            server.start(wait=False)
+        finding = doctor.finds(first, "no-leader", Summary="Copies of another server's data directory")
+        eventually(lambda: advice.follow(cluster, first, finding), lambda log: "for a new identity" in log)
+    finally:
+        for server in cluster.servers:
+            server.kill()
 
 
 def test_all_servers_hang_and_then_are_down(folder):

@@ -36,6 +36,8 @@ extension Server {
         return Remarks(findings: findings.compactMap { $0 }, notes: [])
     }
 
+    public var copyHosts: [String] { self.identities.refusedCopies.map { $0.host } }
+
     /// The `IdentityGuard.Search` of this server.
     func findOriginal(_ question: PeerOriginalQuestion) async -> String? {
         await self.statusOfOthers(

@@ -51,6 +51,8 @@ public struct ServerStatus: Sendable, Equatable, Codable {
     public static let lostWritesFile: String = "lost-writes.txt"
     /// The ids of the servers that lacked acknowledged entries in the last `memory`, as this one saw while it led.
     public var rolledBack: [String]?
+    /// The hosts of the copies of nodes that this server has refused.
+    public var copyHosts: [String]?
     public var folder: String = ""
     /// True while the log waits for free space.
     public var isFull: Bool = false

@@ -82,6 +82,15 @@ extension ClusterFacts {
         let start: String = "There is no leader, so writes and default reads fail."
         if let finding = self.waitsForRemovedServer(start) { return finding }
         let voters: [Server] = self.voters
+        let copies: [String] = self.seen.answers.flatMap { $0.standing.copyHosts ?? [] }.unique
+        if voters.isEmpty, !copies.isEmpty {
+            return Finding(
+                "no-leader", .critical, subjects: [],
+                summary: "\(start) Copies of another server's data directory run at \(Words.list(copies)).",
+                remedy: "Each server needs an identity of its own. The log of a copy has the command for that. "
+                    + "Build machine images with an empty data directory.",
+                command: Words.command(Words.showLog, on: copies))
+        }
         if voters.isEmpty {
             return Finding(
                 "no-leader", .critical, subjects: [], summary: "\(start) No server that responds has joined a cluster.",
@@ -94,6 +103,8 @@ extension ClusterFacts {
         var summary: String = "\(start) \(able) of \(Words.count(voters.count, "server")) can vote"
         summary += able < majority ? ", and a quorum needs \(majority)." : "."
         if !silent.isEmpty { summary += " \(self.silence(of: silent, naming: name))." }
+        let copied: [Server] = silent.filter { copies.contains($0.host) }
+        if !copied.isEmpty { summary += " A copy of another server runs in place of \(Words.list(copied.map(name)))." }
         if !unfit.isEmpty { summary += " \(Words.list(unfit.map(name), "has", "have")) a full or damaged disk." }
         let advice: (remedy: String, command: String)
         if able >= majority {
