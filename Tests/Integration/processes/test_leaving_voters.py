@@ -55,8 +55,10 @@ def test_replaced_servers_lose_their_votes_and_return_unless_shut_out(cluster, t
 
 
 def test_only_the_command_of_doctor_grows_the_cluster(cluster):
-    grow(cluster, 2)
+    grow(cluster, 1)
     leader = cluster.leader()
+    doctor.finds(leader, "many-voters", Summary="4 servers run", Command="list-peers")
+    grow(cluster, 1)
     finding = doctor.finds(leader, "many-voters", Summary="5 servers run")
     advice.follow(cluster, leader, finding, token=cluster.operator)
     doctor.is_well(leader)

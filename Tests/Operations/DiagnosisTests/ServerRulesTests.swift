@@ -167,12 +167,21 @@ import Testing
         #expect(ward.found == ["few-voters s1"])
     }
 
-    @Test(arguments: [(3, 3, nil), (4, 3, 5), (5, 3, 5), (5, 5, nil), (5, nil, nil)] as [(Int, Int?, Int?)])
+    @Test(arguments: [(3, 3, nil), (5, 3, 5), (5, 5, nil), (5, nil, nil)] as [(Int, Int?, Int?)])
     func surplusServersNameTheCommandThatGrowsTheCluster(servers: Int, intended: Int?, grown: Int?) {
         var ward = Ward(servers: servers)
         ward.standing("s1") { $0.intendedVoters = intended }
         let expected = grown.map { ["serai operator autopilot set-voters \($0)"] } ?? []
         #expect(ward.report.findings.map(\.command) == expected)
+    }
+
+    @Test(arguments: [4, 6])
+    func theMiddleOfAReplacementGetsNoCommandThatGrowsTheCluster(servers: Int) {
+        var ward = Ward(servers: servers)
+        ward.standing("s1") { $0.intendedVoters = 3 }
+        if servers == 6 { ward.kill("s6") }
+        let finding: Finding? = ward.report.findings.first { $0.code == "many-voters" }
+        #expect(finding?.command == "serai operator raft list-peers")
     }
 
     @Test func theThirdChangeOfLeaderIsAFinding() {

@@ -204,13 +204,19 @@ extension ClusterFacts {
     private var manyVoters: Finding? {
         let running: Int = self.voters.count(where: \.isAlive)
         guard let intended = self.leader?.standing?.intendedVoters, running > intended else { return nil }
+        let grow: String = "serai operator autopilot set-voters \(running | 1)"
+        // An even number, or a member that is dead or new, suggests a replacement. A higher number would keep its dead voters.
+        let isSettled: Bool = self.servers.count == running && !running.isMultiple(of: 2)
+        let growth: String =
+            isSettled
+            ? "If all \(running) are to stay, run the command."
+            : "To grow instead, wait until the cluster has \(running | 1) servers that all vote and stay. Then run: \(grow)"
         return Finding(
             "many-voters", .warning, subjects: [],
             summary: "\(running) servers run, and the cluster is meant to have \(intended). "
                 + "Autopilot removes dead ones down to that number.",
-            remedy: "If you replace servers, stop the old ones, one at a time. "
-                + "If the cluster is to grow to \(running | 1), run the command.",
-            command: "serai operator autopilot set-voters \(running | 1)")
+            remedy: "If you replace servers, stop the old ones, one at a time. \(growth)",
+            command: isSettled ? grow : "serai operator raft list-peers")
     }
 
     private var unstableLeader: Finding? {
