@@ -15,6 +15,16 @@ import Testing
         #expect(ward.report.text().utf8.count < 600)
     }
 
+    @Test func servicesCountAsFailedOnlyWhenTheCatalogSaysSo() {
+        var ward = Ward()
+        ward.examination("s1") { $0.leases = [] }
+        #expect(ward.report.text().contains("their services are not marked as failed yet"))
+        ward.catalog { $0.nodes[3].isFailed = true }
+        #expect(ward.report.text().contains("the services of 1 of them count as failed"))
+        ward.catalog { $0.nodes[4].isFailed = true }
+        #expect(ward.report.text().contains("so their services count as failed"))
+    }
+
     @Test func anAgentMayUseAServerThatWasNotSeenUntilTheLeaderEndsItsLease() {
         var ward = Ward()
         ward.examination("s1") { $0.leases = ["a1"] }

@@ -15,12 +15,24 @@ extension ClusterFacts {
     var agentFindings: [Finding] {
         let silent: [String] = self.silentAgents
         guard let first = silent.first, self.leader?.standing?.isDrill != true else { return [] }
+        // A lease outlasts the first seconds of silence. After a restore into new servers, it may last for minutes.
+        let names: Set<String> = Set(silent)
+        let failed: Int = self.agents.count { $0.isFailed && names.contains($0.name) }
+        let their: String = silent.count == 1 ? "its" : "their"
+        let effect: String =
+            if failed == silent.count {
+                "so \(their) services count as failed"
+            } else if failed == 0 {
+                "but \(their) services are not marked as failed yet"
+            } else {
+                "and the services of \(failed) of them count as failed"
+            }
         return [
             Finding(
                 "agent-unreachable", .warning, subjects: silent,
                 summary:
-                    "No server hears from \(silent.count) of \(Words.count(self.agents.count, "client agent")), so "
-                    + "\(silent.count == 1 ? "its" : "their") services count as failed: \(Words.list(silent)).",
+                    "No server hears from \(silent.count) of \(Words.count(self.agents.count, "client agent")), "
+                    + "\(effect): \(Words.list(silent)).",
                 remedy: "Start Serai there. If it runs, serai doctor on that machine says why it is cut off. If a "
                     + "machine is gone for good: " + Shell.line("serai force-leave \(first)"),
                 command: self.command(Words.start, on: silent))
