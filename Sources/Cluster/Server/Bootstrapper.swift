@@ -77,8 +77,7 @@ final class Bootstrapper: Sendable {
 
     init(
         me: Member, terms: JoinTerms?, settings: ServerSettings, log: OpenedLog, pool: PeerPool,
-        generations: GenerationGate,
-        thread: BlockingThread, logger: Logger
+        generations: GenerationGate, thread: BlockingThread, logger: Logger
     ) throws(StorageError) {
         let kept = try log.use { storage throws(StorageError) in storage.bootstrapPromise }
         let promise = kept.map {
@@ -218,7 +217,11 @@ final class Bootstrapper: Sendable {
         // A spare address counts only if a server answers there.
         let others = listed.isEmpty ? answers.map(\.address) : listed
         let seesCluster = answers.contains(where: \.hasConfiguration_p)
-        let clusterServers: [String] = self.noteClusterServers(in: answers)
+        let clusterServers: [String] = self.shown.withLock { shown in
+            shown.clusterServers.subtract(answers.map(\.address))
+            shown.clusterServers.formUnion(answers.filter(\.hasConfiguration_p).map(\.address))
+            return shown.clusterServers.sorted()
+        }
         // New servers that all lack the datacenter must not found a cluster beside the one that refuses them.
         if let mismatch = self.mismatch, !seesCluster { return .wait(mismatch) }
         if let recovered = self.generations.newest, !seesCluster {
@@ -254,15 +257,6 @@ final class Bootstrapper: Sendable {
         return try await self.thread.run { durable.bootstrap.round(answers.map(\.bootstrap), asked: generation) }
     }
 
-    /// Notes which servers have a cluster, and returns all that are known. One that answers with an empty log has lost its own.
-    private func noteClusterServers(in answers: [PeerProbeAnswer]) -> [String] {
-        self.shown.withLock { shown in
-            shown.clusterServers.subtract(answers.map(\.address))
-            shown.clusterServers.formUnion(answers.filter(\.hasConfiguration_p).map(\.address))
-            return shown.clusterServers.sorted()
-        }
-    }
-
     /// Closes connections to addresses of servers that are also reachable at their reported address.
     private func leave(_ answers: [PeerProbeAnswer]) {
         let canonical = Set(answers.map(\.address))
@@ -270,17 +264,13 @@ final class Bootstrapper: Sendable {
     }
 
     private func probeAll() async -> [PeerProbeAnswer] {
-        var request = PeerRequest()
-        request.probe.nodeID = self.me.id.rawValue
-        request.probe.name = self.me.name
-        request.probe.address = self.me.address
-        request.probe.expect = UInt32(clamping: self.settings.expect)
-        let asked = request
+        let asked: PeerRequest = .with {
+            ($0.probe.nodeID, $0.probe.name, $0.probe.address) = (self.me.id.rawValue, self.me.name, self.me.address)
+            $0.probe.expect = UInt32(clamping: self.settings.expect)
+        }
         let addresses = await self.places()
         let answers = await withTaskGroup(of: PeerProbeAnswer?.self) { group in
-            for address in addresses {
-                group.addTask { await self.probe(address, asked) }
-            }
+            for address in addresses { group.addTask { await self.probe(address, asked) } }
             return await group.reduce(into: [PeerProbeAnswer]()) { if let answer = $1 { $0.append(answer) } }
         }
         // A server may be known by several addresses.
@@ -370,9 +360,7 @@ final class Bootstrapper: Sendable {
         self.show(promise)
         let others = promise.configuration.voters.filter { $0.id != self.me.id }
         let promised = await withTaskGroup(of: Bool.self) { group in
-            for member in others {
-                group.addTask { await self.ask(member, for: promise) }
-            }
+            for member in others { group.addTask { await self.ask(member, for: promise) } }
             return await group.reduce(into: 0) { if $1 { $0 += 1 } }
         }
         guard promised == others.count else { return false }

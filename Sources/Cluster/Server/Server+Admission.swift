@@ -1,7 +1,6 @@
 import Admission
 import Certificates
 import ClusterAPI
-import Diagnosis
 import NodeParts
 import Protocol
 import Raft
@@ -26,34 +25,6 @@ extension Server: JoinTokenIssuer {
     public var gate: Gate {
         let servers: [(NodeID, String)] = self.currentConfiguration.allMembers.map { ($0.id, $0.name) }
         return Gate(self, servers: Dictionary(servers) { $1 }, logger: self.logger)
-    }
-
-    /// The remarks for `serai doctor` on join tokens that end soon. Only the leader makes them, because a server that lags may
-    /// not know of a revocation.
-    public func joinTokenRemarks(in registry: Registry?) -> Remarks {
-        guard self.isLeader, let registry else { return Remarks() }
-        let now: UnixSeconds = .now()
-        let ending: [JoinTerms] = Ledger(registry, pin: self.tokenPin).endingTokens(now: now)
-        guard let first = ending.first else { return Remarks() }
-        let left: String = Words.time(milliseconds: UInt64(clamping: first.expiry - now.rawValue) * 1000)
-        let nodes: String = first.role == .server ? "servers" : "client agents"
-        let others: String = ending.count > 1 ? " Of the other tokens, \(ending.count - 1) will end soon, too." : ""
-        let key: String = "\(self.settings.dataDirectory)/\(ClusterSecret.fileName)"
-        // Without access control, the API makes no server token.
-        let command: String =
-            first.role == .server
-            ? Words.command(
-                Shell.line("sudo serai cluster token -role server -days 3650 -key \(path: key)"),
-                on: [Words.host(of: self.settings.address)])
-            : "serai cluster token -role agent -days 3650"
-        let finding = Finding(
-            "join-token-expiring", .warning, subjects: ending.map(\.id),
-            summary: "The join token \(first.id) ends in \(left). New \(nodes) can't join with it after that. "
-                + "Nodes that have joined stay.\(others)",
-            remedy: "If a machine template has it, put the token from the command there. "
-                + "Then, or if no machine needs it, revoke it: " + Shell.line("serai cluster revoke-token \(first.id)"),
-            command: command)
-        return Remarks(findings: [finding])
     }
 
     /// Answers a node that has a certificate. A client agent gets the next one only for the same key.

@@ -40,7 +40,7 @@ struct AgentDoctor: Sendable {
                 { _ in server.recoveryRemarks },
                 { _ in server.identityRemarks },
                 { _ in server.copyRemarks },
-                { server.joinTokenRemarks(in: $0) },
+                { server.joinTokenRemarks(in: $0, folder: node.configuration.dataDirectory) },
                 { _ in server.datacenters?.statuses.remarks ?? Remarks() },
                 { _ in server.currentView.flatMap { server.peerings?.remarks(in: $0.registry) } ?? Remarks()
                 },
