@@ -16,16 +16,14 @@ extension DatacenterLinks {
     ) async throws(ClusterError) -> DatacenterInvitation {
         guard Link.isName(name) else { throw .refused(.invalid, "Name must have 1 to 63 letters, digits, - and _") }
         try await self.demandFree(name)
+        try await self.demandNoCutCalls()
         let token = LinkToken(for: name, primary: try self.own(at: addresses))
         let now: Int64 = UnixSeconds.now().rawValue
         let expiry: Int64 = now + Int64(lifetime.rawValue / 1_000_000_000)
         try await self.change(store) { membership throws(ClusterError) in
             try membership.invite(name, id: token.id, until: expiry, now: now)
         }
-        var invitation: DatacenterInvitation = .init(
-            name: name, token: token.text, expires: RFC3339.format(second: Int(expiry)))
-        if self.contacts.isEmpty { invitation.warning = self.ports.currentView?.registry.callsCutByLink }
-        return invitation
+        return DatacenterInvitation(name: name, token: token.text, expires: RFC3339.format(second: Int(expiry)))
     }
 
     /// The primary stores the link first. If this side then fails, the same token finishes the join.
@@ -35,6 +33,12 @@ extension DatacenterLinks {
         let token = try LinkToken(text: text.exposed)
         var primary: Link = token.primary
         primary.id = token.id
+        if primary.cluster == self.ports.clusterID, primary.name != self.name {
+            throw .refused(
+                .invalid,
+                "\(primary.name) and \(self.name) have the same cluster key: set up one of them anew, with its own key from serai cluster init"
+            )
+        }
         var trial: Membership = try await self.read()
         try trial.join(primary)
         guard token.name == self.name else {
@@ -44,6 +48,7 @@ extension DatacenterLinks {
             )
         }
         try await self.demandFree(primary.name)
+        try await self.demandNoCutCalls()
         var request = JoinRequest(secret: token.secret, own: try self.own(at: addresses), isTrial: true)
         (request.hasAccessControl, request.own.promotion) = (self.access != .off, nil)
         let address: String = try await self.find(primary)
@@ -126,6 +131,13 @@ extension DatacenterLinks {
         where node.datacenter == name && registry.check(Registry.agentCheckID, onNode: node.name) != nil {
             throw .refused(.conflict, "the name \(name) is taken: the node \(node.name) here has it as its datacenter")
         }
+    }
+
+    /// With the first link, the usual port of a mesh gateway leads to all services. So peers may no longer enter there.
+    func demandNoCutCalls() async throws(ClusterError) {
+        guard self.ports.otherDatacenters.isEmpty else { return }
+        let registry: Registry = try await self.ports.view(.default, timeout: .seconds(10)).registry
+        if let cut = registry.callsCutByLink { throw .refused(.conflict, "in \(self.name), \(cut). Then try again") }
     }
 
     func find(_ link: Link) async throws(ClusterError) -> String {

@@ -135,6 +135,7 @@ public struct LinkDoor: LinkHandler {
                 "\(with) has access control, and linked datacenters share tokens: set acl.enabled in \(without)")
         }
         if join.isTrial {
+            try await self.links.demandNoCutCalls()
             _ = try await self.links.find(join.own)
         } else {
             try await self.change(join.own.name, "join") { membership throws(ClusterError) in

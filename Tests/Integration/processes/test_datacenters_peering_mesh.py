@@ -275,6 +275,12 @@ def test_a_peer_reaches_only_the_default_subset(world):
     world.leads("db", "db")
 
 
+def test_a_link_that_would_cut_calls_from_a_peer_is_refused(world):
+    refused = world.east.cluster.agent().serai("datacenter", "token", "-name", "dc3", check=False)
+    assert refused.returncode == 1 and "-peering-address" in refused.stderr
+    world.leads("db", "db")
+
+
 def test_a_gateway_without_an_address_for_peers_does_not_relay(world):
     node = world.east.cluster.agent()
     world.east.cluster.expect("a mesh gateway has no address for peers")

@@ -33,7 +33,7 @@ extension Registry {
                 self.peerEntrance(of: $0.service, isLinked: false) == .shared
             })
         else { return nil }
-        return "the link ends the calls of peers through the mesh gateway on \(gateway.node.name.printable). "
+        return "the link would end the calls of peers through the mesh gateway on \(gateway.node.name.printable). "
             + PeerEntrance.advice
     }
 
