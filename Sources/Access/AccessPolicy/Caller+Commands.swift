@@ -95,10 +95,10 @@ extension LogCommand {
 }
 
 extension LogCheck {
-    /// True if two checks of one node differ at most in their status and output.
+    /// True if two checks of one node differ at most in their status, output and writer.
     public func hasSameDefinition(as other: LogCheck) -> Bool {
-        var same = self
+        var same: LogCheck = self.written(byAgent: false)
         (same.node, same.status, same.output) = (other.node, other.status, other.output)
-        return same == other
+        return same == other.written(byAgent: false)
     }
 }

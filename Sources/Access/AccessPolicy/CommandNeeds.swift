@@ -149,10 +149,15 @@ struct CommandNeeds {
     }
 
     private mutating func write(_ service: LogService, onNode node: String) {
-        for need in service.needsToWrite { self.ask(written: need) }
-        if let stored = self.registry.instance(service.rowID, onNode: node) { self.ask(stored.needToChange) }
-        if service.kind == ServiceInstance.meshGatewayKind { self.joinMeshGateways(as: service.name.asciiLowercased) }
+        let stored: ServiceInstance? = self.registry.instance(service.rowID, onNode: node)
         self.brought[Self.key(node, service.rowID)] = service.name
+        // A node may name itself the writer of a row that it leaves as it is. The service's token may have ended long ago.
+        if self.standing != .client, stored?.isByAgent == false, stored?.message.written(byAgent: true) == service {
+            return
+        }
+        for need in service.needsToWrite { self.ask(written: need) }
+        if let stored { self.ask(stored.needToChange) }
+        if service.kind == ServiceInstance.meshGatewayKind { self.joinMeshGateways(as: service.name.asciiLowercased) }
     }
 
     /// Mesh gateways of all names share the calls of other services. So a further name needs more than its own permission, unless

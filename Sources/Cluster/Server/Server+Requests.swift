@@ -133,7 +133,6 @@ extension Server {
             response.nodeCatalog.node = catalog.node.message
             response.nodeCatalog.services = catalog.services.map(\.message)
             response.nodeCatalog.checks = registry.checks(onNode: request.node).value.map(\.message)
-            response.nodeCatalog.recentChecks = registry.recentChecks(of: catalog.node)
         }
         return response
     }

@@ -231,7 +231,8 @@ public struct CatalogPlan: Sendable {
         let byService: [ByteKey: [HealthCheck]] = Dictionary(grouping: due) { ConsulNode.key($0.serviceID) }
         for service in services {
             let key: ByteKey = ConsulNode.key(service.id)
-            guard theirs?.services[key]?.message != service.message || byService[key] != nil else { continue }
+            guard theirs?.services[key]?.message != service.message.written(byAgent: false) || byService[key] != nil
+            else { continue }
             register(
                 service.id,
                 [service.modifyIndex, theirs?.services[key]?.modifyIndex ?? 0] + versions(byService[key] ?? []),

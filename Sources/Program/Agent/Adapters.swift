@@ -19,8 +19,6 @@ final class LocalStore: LocalStateStore {
     private let thread: BlockingThread
     private let box: Box
     private let place: FullDisk
-    /// True if the file had lost rows when it was opened.
-    let hasLostRows: Bool
 
     // Unchecked: only `thread` uses it.
     private final class Box: @unchecked Sendable {
@@ -50,8 +48,7 @@ final class LocalStore: LocalStateStore {
         }
     }
 
-    private init(_ thread: BlockingThread, _ box: Box, _ place: FullDisk, hasLostRows: Bool) {
-        self.hasLostRows = hasLostRows
+    private init(_ thread: BlockingThread, _ box: Box, _ place: FullDisk) {
         self.thread = thread
         self.box = box
         self.place = place
@@ -61,18 +58,14 @@ final class LocalStore: LocalStateStore {
     static func open(directory: String, node: String, _ logger: Logger) async throws -> LocalStore {
         let thread = BlockingThread(name: "serai-local")
         let box: Box = .init(directory: directory, logger)
-        let hasLostRows: Bool = try await thread.run {
-            let found: (storage: AgentStorage, hasLostRows: Bool) = try Self.checked(in: directory, logger)
-            box.storage = found.storage
-            return found.hasLostRows
+        try await thread.run {
+            box.storage = try Self.checked(in: directory, logger)
         }
-        return LocalStore(thread, box, FullDisk(node: node, folder: directory), hasLostRows: hasLostRows)
+        return LocalStore(thread, box, FullDisk(node: node, folder: directory))
     }
 
     /// An empty file would take the node's services out of the catalog, so the operator decides about a damaged one.
-    private static func checked(in directory: String, _ logger: Logger) throws -> (
-        storage: AgentStorage, hasLostRows: Bool
-    ) {
+    private static func checked(in directory: String, _ logger: Logger) throws -> AgentStorage {
         let (path, files): (String, PosixFileSystem) = ("\(directory)/local.db", PosixFileSystem())
         let isLost: Bool = try files.size(path) ?? 0 == 0 && files.size("\(directory)/local.lock") != nil
         if isLost {
@@ -87,7 +80,7 @@ final class LocalStore: LocalStateStore {
                     "\(path)-wal is missing or cut short: check the services and checks that came over the API before the last stop"
                 )
             }
-            return (storage, isLost || storage.hasLostLog)
+            return storage
         } catch {
             guard case .corrupt(let text) = error else { throw error }
             let paths: [String] = try [path, "\(path)-wal"].filter { try files.size($0) != nil }

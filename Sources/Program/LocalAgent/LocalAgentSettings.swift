@@ -9,9 +9,6 @@ public struct LocalAgentSettings: Sendable {
     /// True when this agent has just taken the place of another one. The checks of the configuration then begin with their
     /// statuses in the catalog, so that healthy services stay in DNS.
     public var inheritsStatuses: Bool = false
-    /// True if the disk has lost registrations. The agent then removes all rows of its node that it does not know from the
-    /// catalog, because nobody would check them.
-    public var hasLostRows: Bool = false
     public var nodeName: String
     /// A UUID of 36 characters.
     public var nodeUUID: String

@@ -7,8 +7,8 @@ public struct CatalogNode: Sendable, Equatable {
     public var node: LogNode
     public var services: [LogService]
     public var checks: [LogCheck]
-    /// See `Registry.recentChecks`.
-    public var recentChecks: Set<String> = []
+    /// The rows that name this node's agent as their writer. `services` and `checks` don't say that.
+    public var ownRows: Set<RowKey>
     /// The next full sync waits for this many of its intervals. It is above 1 in a large cluster.
     public var intervalFactor: UInt64 = 1
     /// True if the node has counted as failed since the start of this process.
@@ -18,8 +18,10 @@ public struct CatalogNode: Sendable, Equatable {
 
     public init(node: LogNode, services: [LogService], checks: [LogCheck]) {
         self.node = node
-        self.services = services
-        self.checks = checks
+        self.services = services.map { $0.written(byAgent: false) }
+        self.checks = checks.map { $0.written(byAgent: false) }
+        self.ownRows = Set(services.filter(\.isByAgent).map { RowKey.service($0.id) })
+            .union(checks.filter(\.isByAgent).map { RowKey.check($0.id) })
         self.hasFailed = checks.contains { $0.id == Registry.agentCheckID && $0.status == "critical" }
     }
 }
@@ -30,7 +32,6 @@ extension CatalogNode {
         guard answer.found else { return nil }
         self.init(node: answer.node, services: answer.services, checks: answer.checks)
         self.intervalFactor = intervalFactor
-        self.recentChecks = Set(answer.recentChecks)
     }
 
     /// Nil if the registry has no such node.
@@ -39,7 +40,6 @@ extension CatalogNode {
         self.init(
             node: found.node.message, services: found.services.map(\.message),
             checks: registry.checks(onNode: name).value.map(\.message))
-        self.recentChecks = Set(registry.recentChecks(of: found.node))
     }
 }
 

@@ -21,9 +21,9 @@ public enum CanonicalJSON {
     public static func connect(_ value: JSONValue) throws(JSONError) -> [UInt8] {
         _ = try JSONFields(value, type: "structs.ServiceConnect", snake: true).bool("Native")
         guard case .object(let fields) = value else { return [] }
-        // `Locality` and `Ports` are our own fields, see `ConnectBlock`.
+        // `Locality`, `Ports` and `Writer` are our own fields, see `ConnectBlock`.
         let ownFields = fields.filter { field in
-            !["SidecarService", "Locality", "Ports"].contains { self.isSame(field.name, $0) }
+            !["SidecarService", "Locality", "Ports", "Writer"].contains { self.isSame(field.name, $0) }
         }
         let ordered = self.order(ownFields, by: ["Native"])
         try JSONValue.object(ordered).demandStorable(as: "Connect")

@@ -185,7 +185,7 @@ extension HealthCheck: CanonicalRow {
         sink.text(self.type)
         sink.text(self.interval)
         sink.text(self.timeout)
-        sink.bytes(self.definitionJSON)
+        sink.bytes(self.storedDefinition)
         sink.number(self.createIndex)
         sink.number(self.modifyIndex)
     }
@@ -203,7 +203,9 @@ extension HealthCheck: CanonicalRow {
         self.type = try reader.text()
         self.interval = try reader.text()
         self.timeout = try reader.text()
-        self.definitionJSON = try reader.bytes()
+        let definition: [UInt8] = try reader.bytes()
+        self.isByAgent = definition == ConnectBlock.agentOnly
+        self.definitionJSON = self.isByAgent ? [] : definition
         self.createIndex = try reader.number()
         self.modifyIndex = try reader.number()
     }

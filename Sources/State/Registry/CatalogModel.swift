@@ -58,6 +58,8 @@ public struct ServiceInstance: Sendable, Equatable {
     public var weightPassing: UInt32
     public var weightWarning: UInt32
     public var enableTagOverride: Bool
+    /// True if the node's agent was the last to write this row. That agent removes the row if it does not know it.
+    public var isByAgent: Bool
     public var socketPath: String
     /// Canonical JSON; empty when the registration has no `Proxy` block.
     public var proxyJSON: [UInt8]
@@ -94,6 +96,7 @@ public struct ServiceInstance: Sendable, Equatable {
         self.connectJSON = connect.connect
         self.localityJSON = connect.locality
         self.portsJSON = connect.ports
+        self.isByAgent = connect.isByAgent
         self.createIndex = createIndex
         self.modifyIndex = modifyIndex
     }
@@ -130,6 +133,8 @@ public struct HealthCheck: Sendable, Equatable {
     public var id: String
     public var name: String
     public var status: CheckStatus
+    /// See `ServiceInstance.isByAgent`.
+    public var isByAgent: Bool
     public var notes: String
     public var output: String
     /// "" for a check of the node itself.
@@ -145,6 +150,7 @@ public struct HealthCheck: Sendable, Equatable {
     public var createIndex: UInt64
     public var modifyIndex: UInt64
 
+    /// - Parameter definitionJSON: may be a `storedDefinition`.
     public init(
         node: String, id: String, name: String = "", status: CheckStatus = .critical, notes: String = "",
         output: String = "", serviceID: String = "", serviceName: String = "", serviceTags: [String] = [],
@@ -163,7 +169,8 @@ public struct HealthCheck: Sendable, Equatable {
         self.type = type
         self.interval = interval
         self.timeout = timeout
-        self.definitionJSON = definitionJSON
+        self.isByAgent = definitionJSON == ConnectBlock.agentOnly
+        self.definitionJSON = self.isByAgent ? [] : definitionJSON
         self.createIndex = createIndex
         self.modifyIndex = modifyIndex
     }
@@ -223,13 +230,23 @@ public struct ServiceHealth: Sendable, Equatable {
 }
 
 extension ServiceInstance {
-    /// The three fields as they are stored and sent.
+    /// The four fields as they are stored and sent.
     public var connect: ConnectBlock {
-        get { ConnectBlock(connect: self.connectJSON, locality: self.localityJSON, ports: self.portsJSON) }
+        get {
+            ConnectBlock(
+                connect: self.connectJSON, locality: self.localityJSON, ports: self.portsJSON, isByAgent: self.isByAgent
+            )
+        }
         set {
             self.connectJSON = newValue.connect
             self.localityJSON = newValue.locality
             self.portsJSON = newValue.ports
+            self.isByAgent = newValue.isByAgent
         }
     }
+}
+
+extension HealthCheck {
+    /// The definition and the writer, as they are stored and sent. An agent's check has no definition.
+    public var storedDefinition: [UInt8] { self.isByAgent ? ConnectBlock.agentOnly : self.definitionJSON }
 }

@@ -1,5 +1,5 @@
-/// A service's `Connect` block, its locality and its ports, as the log, snapshots and messages between nodes carry them: one field
-/// holds all three. The locality and the ports are the first members, `Locality` and `Ports`, of the `Connect` object, which has no
+/// A service's `Connect` block, its locality, its ports and its writer, as the log, snapshots and messages between nodes carry them:
+/// one field holds all four. The others are the first members, `Locality`, `Ports` and `Writer`, of the `Connect` object, which has no
 /// such members of its own. Only the code that reads and writes these formats needs this type. Everything else uses the fields of
 /// `ServiceInstance`.
 ///
@@ -12,8 +12,14 @@ public struct ConnectBlock: Sendable, Equatable {
     public var locality: [UInt8]
     /// A JSON array of objects without arrays; empty when absent. See `ServicePort`.
     public var ports: [UInt8]
+    /// See `ServiceInstance.isByAgent`.
+    public var isByAgent: Bool
 
-    public init(connect: [UInt8], locality: [UInt8], ports: [UInt8] = []) {
+    /// An object whose only member names the node's agent as the writer. It is also the stored definition of that agent's checks.
+    static let agentOnly: [UInt8] = Array(#"{"Writer":"agent"}"#.utf8)
+
+    public init(connect: [UInt8], locality: [UInt8], ports: [UInt8] = [], isByAgent: Bool = false) {
+        self.isByAgent = isByAgent
         self.connect = connect
         self.locality = locality
         self.ports = ports
@@ -22,18 +28,26 @@ public struct ConnectBlock: Sendable, Equatable {
     /// Splits the stored field. Input that `bytes` could not have written goes to `connect` unchanged: servers compare their
     /// states byte by byte, so `bytes` must always give back what was read.
     public init(_ bytes: [UInt8]) {
-        self.init(connect: bytes, locality: [])
+        let isPlain: Bool = bytes == Self.agentOnly
+        self.init(connect: isPlain ? [] : bytes, locality: [], isByAgent: isPlain)
+        if isPlain || bytes.isEmpty { return }
         var rest = bytes
         let locality = Self.takeFirst("Locality", from: &rest, between: "{", "}")
         let ports = Self.takeFirst("Ports", from: &rest, between: "[", "]")
-        if locality.isEmpty, ports.isEmpty { return }
-        let block = ConnectBlock(connect: rest, locality: locality, ports: ports)
+        let isByAgent: Bool = rest.starts(with: Self.agentOnly.dropLast())
+        if isByAgent { rest = rest == Self.agentOnly ? [] : [UInt8(ascii: "{")] + rest.dropFirst(Self.agentOnly.count) }
+        if locality.isEmpty, ports.isEmpty, !isByAgent { return }
+        let block = ConnectBlock(connect: rest, locality: locality, ports: ports, isByAgent: isByAgent)
         if block.bytes == bytes { self = block }
     }
 
     /// The field as it is stored.
     public var bytes: [UInt8] {
-        Self.adding("Locality", self.locality, to: Self.adding("Ports", self.ports, to: self.connect))
+        var rest: [UInt8] = self.connect
+        if self.isByAgent {
+            rest = rest.isEmpty ? Self.agentOnly : Self.adding("Writer", Array(#""agent""#.utf8), to: rest)
+        }
+        return Self.adding("Locality", self.locality, to: Self.adding("Ports", self.ports, to: rest))
     }
 
     private static func adding(_ name: String, _ value: [UInt8], to object: [UInt8]) -> [UInt8] {

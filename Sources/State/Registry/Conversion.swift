@@ -115,8 +115,31 @@ extension HealthCheck {
         message.type = self.type
         message.interval = self.interval
         message.timeout = self.timeout
-        message.definitionJson = self.definitionJSON.withUnsafeBytes { Data(copying: $0) }
+        message.definitionJson = self.storedDefinition.withUnsafeBytes { Data(copying: $0) }
         return message
+    }
+}
+
+extension LogService {
+    /// See `ServiceInstance.isByAgent`.
+    public var isByAgent: Bool { ConnectBlock(self.connectJson.array).isByAgent }
+
+    public func written(byAgent: Bool) -> LogService {
+        var (row, block): (LogService, ConnectBlock) = (self, ConnectBlock(self.connectJson.array))
+        block.isByAgent = byAgent
+        row.connectJson = Data(block.bytes)
+        return row
+    }
+}
+
+extension LogCheck {
+    /// See `ServiceInstance.isByAgent`.
+    public var isByAgent: Bool { self.definitionJson.elementsEqual(ConnectBlock.agentOnly) }
+
+    public func written(byAgent: Bool) -> LogCheck {
+        var row: LogCheck = self
+        if byAgent != self.isByAgent { row.definitionJson = byAgent ? Data(ConnectBlock.agentOnly) : Data() }
+        return row
     }
 }
 

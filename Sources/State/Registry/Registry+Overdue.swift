@@ -14,15 +14,6 @@ extension Registry {
         }
         return found
     }
-
-    /// The ids of the node's checks that its version has written. An agent may remove those that it has forgotten.
-    public func recentChecks(of node: Node) -> [String] {
-        // An upgrade rewrites the row of a node, but so does a new address. The rows of the servers then still tell its time.
-        let servers: [Node] = self.instances(ofService: "consul").value.map(\.node).filter { $0.id != node.id }
-        let isUpgraded: Bool = servers.allSatisfy { $0.meta[SeraiVersion.metaKey] == node.meta[SeraiVersion.metaKey] }
-        let since: UInt64 = min(node.modifyIndex, (isUpgraded ? servers.map(\.modifyIndex).max() : nil) ?? .max)
-        return self.checks(onNode: node.name).value.filter { $0.modifyIndex >= since }.map(\.id)
-    }
 }
 
 extension HealthCheck {

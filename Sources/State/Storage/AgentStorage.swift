@@ -9,8 +9,6 @@ public final class AgentStorage {
     private let lock: any FileLock
     /// True if the last process has not closed the file, and `local.db-wal` is missing or cut short. Changes may be lost then.
     public let hasLostChanges: Bool
-    /// True if the whole write-ahead log is gone. A power cut can tear its end, but never does that.
-    public let hasLostLog: Bool
 
     public static let format = 1
     /// Twice the size at which SQLite makes a checkpoint. It ends with a whole frame, or the log would look cut short.
@@ -31,7 +29,6 @@ public final class AgentStorage {
             try fileSystem.syncDirectory(directory)
             let changes: WALCheck = .init(path + "-wal", fileSystem)
             let hasAllChanges: Bool = try changes.isComplete()
-            let hasLog: Bool = try fileSystem.size(path + "-wal") != nil
             if try fileSystem.size(path) ?? 0 > 0 {
                 if let damage = try changes.prepare() { throw StorageError.corrupt(damage) }
             } else if try fileSystem.size(path + "-wal") ?? 0 > 0 {
@@ -54,7 +51,6 @@ public final class AgentStorage {
                 throw StorageError.corrupt(verdict)
             }
             self.hasLostChanges = try file.integer("PRAGMA application_id") == Self.openMark && !hasAllChanges
-            self.hasLostLog = self.hasLostChanges && !hasLog
             if format == 0 {
                 try file.execute("BEGIN IMMEDIATE")
                 try file.execute("CREATE TABLE services(id TEXT PRIMARY KEY, json NOT NULL)")

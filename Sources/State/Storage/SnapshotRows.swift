@@ -146,7 +146,7 @@ final class SnapshotRowWriter {
             "checks", .text(check.node), .text(check.id), .text(check.name), .text(check.status.rawValue),
             .text(check.notes), .text(check.output), .text(check.serviceID), .text(check.serviceName),
             self.json(tags: check.serviceTags), .text(check.type), .text(check.interval), .text(check.timeout),
-            .bytes(check.definitionJSON), .number(check.createIndex), .number(check.modifyIndex))
+            .bytes(check.storedDefinition), .number(check.createIndex), .number(check.modifyIndex))
     }
 }
 

@@ -16,12 +16,13 @@ import Testing
         let block = ConnectBlock(connect: Array(connect.utf8), locality: Array(Self.place.utf8))
         let again = ConnectBlock(block.bytes)
         #expect(self.text(again.locality) == Self.place)
-        for place in ["", Self.place] {
+        for (place, isByAgent) in [("", false), ("", true), (Self.place, false), (Self.place, true)] {
             let stored = ConnectBlock(
-                connect: Array(connect.utf8), locality: Array(place.utf8), ports: Array(Self.ports.utf8))
+                connect: Array(connect.utf8), locality: Array(place.utf8), ports: Array(Self.ports.utf8),
+                isByAgent: isByAgent)
             let read = ConnectBlock(stored.bytes)
             #expect(self.text(read.ports) == Self.ports && self.text(read.locality) == place)
-            #expect(read.connect == again.connect && read.bytes == stored.bytes)
+            #expect(read.connect == again.connect && read.bytes == stored.bytes && read.isByAgent == isByAgent)
         }
         // An empty block is equivalent to a missing one.
         #expect(self.text(again.connect) == (connect == "{}" ? "" : connect))
@@ -33,7 +34,8 @@ import Testing
         arguments: [
             #"{"Locality":"#, #"{"Locality":{"#, #"{"Locality":{}"#, #"{"Locality":{},"#, #"{"Locality":{}}x"#,
             #"{"Locality":{"a":"\"#, #"{"Locality":"x"}"#, #"{"Locality":{}x}"#, #"{"Locality":{},}"#,
-            #"{"Ports":["#, #"{"Ports":[],"#, #"{"Ports":[],}"#, #"{"Ports":{}}"#,
+            #"{"Ports":["#, #"{"Ports":[],"#, #"{"Ports":[],}"#, #"{"Ports":{}}"#, #"{"Writer":"agent""#,
+            #"{"Writer":"agent",}"#, #"{"Writer":"agent"}x"#,
         ])
     func whatHasAnotherFormIsLeftAsItIs(_ text: String) {
         #expect(ConnectBlock(Array(text.utf8)) == ConnectBlock(connect: Array(text.utf8), locality: []))

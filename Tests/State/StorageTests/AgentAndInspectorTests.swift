@@ -12,7 +12,6 @@ import Units
             let agent = try AgentStorage(directory: "/a", fileSystem: disk)
             try agent.apply([.put(.init(kind: "service", id: "web", bytes: [1]))])
             if crashing { disk.crash(seed: 1, .loseAll) }
-            #expect(agent.hasLostLog == agent.hasLostChanges)
             return agent.hasLostChanges
         }
         #expect(try [false, true, true].map(use) == [false, false, false])
@@ -20,7 +19,7 @@ import Units
         #expect(try [false, false].map(use) == [true, false])
     }
 
-    @Test func aTornEndOfTheWriteAheadLogIsNoLostLog() throws {
+    @Test func aTornEndOfTheWriteAheadLogKeepsItsRows() throws {
         let disk = freshDisk()
         do {
             let agent = try AgentStorage(directory: "/a", fileSystem: disk)
@@ -29,7 +28,7 @@ import Units
         }
         try disk.write("/a/local.db-wal", at: try #require(try disk.size("/a/local.db-wal")), [1, 2, 3])
         let agent = try AgentStorage(directory: "/a", fileSystem: disk)
-        #expect(agent.hasLostChanges && !agent.hasLostLog)
+        #expect(agent.hasLostChanges)
         #expect(try agent.rows().count == 1)
     }
 

@@ -96,7 +96,8 @@ extension LogCheck {
             self.definitionJson = .init(try CanonicalJSON.definition(definition))
             if self.type.isEmpty { self.type = try DefinitionDecoder.type(ofCatalogDefinition: definition) }
         }
-        // Responses show an empty definition like none. With none, an agent would take this check for one that it has forgotten.
+        self = self.written(byAgent: false)
+        // Responses show an empty definition like none. With none, an agent of 0.6.0 would take this check for one of its own.
         if self.definitionJson.isEmpty, !self.type.isEmpty, !self.interval.isEmpty, !self.timeout.isEmpty {
             self.definitionJson = .init(Array("{}".utf8))
         }

@@ -22,7 +22,7 @@ struct LocalPart: NodePart {
             node.configuration, node.role.cluster.identity, try RunningAgent.probeCredentials(node.configuration))
         settings.slots = slots
         settings.logsOutputs = settings.checkUpdateInterval < .seconds(300)
-        (settings.inheritsStatuses, settings.hasLostRows) = (hasTakenOver, store.hasLostRows && !hasTakenOver)
+        settings.inheritsStatuses = hasTakenOver
         let catalog: any CatalogReader =
             switch node.role {
             case .server(let server): ServerCatalog(server: server)

@@ -159,7 +159,6 @@ extension AgentCore {
         let key = RowKey(isService: removal.isService, id: ByteKey(removal.id))
         self.noteRemoval(key)
         self.rows.removalOwners[key] = removal.owner
-        if removal.isDoubted != true { self.pastRemovals[key] = removal.owner }
         guard removal.isDoubted == true, let owner = removal.owner else { return }
         self.rows.doubtedRemovals[key] = owner
         self.rows.refusedRemovals.insert(key)

@@ -155,19 +155,14 @@ extension AgentCore {
                 self.sync.lateWritesEnd = nil
                 self.rows.repeatedRemovals = []
             }
-            if self.sync.readsNewHistory, !isAnother, let found { self.removeRevived(in: found) }
             self.sync.readsNewHistory = false
-            // The catalog may have rows that Consul's agent no longer had. The second sync knows those of the configuration.
-            let mayLackRows: Bool =
-                self.sync.fullSyncs == 0
-                ? self.settings.hasLostRows : self.sync.fullSyncs == 1 && self.settings.inheritsStatuses
-            if mayLackRows, !isAnother, let found { self.removeForgotten(in: found) }
             if self.settings.inheritsStatuses, self.sync.fullSyncs == 0, !isAnother {
                 for row in found?.checks ?? [] where self.rows.checks[ByteKey(row.id)] == nil {
                     self.sync.inherited[ByteKey(row.id)] = row
                 }
             } else if !isAnother, let found {
-                self.removeAbandoned(in: found)
+                // The catalog may have rows that Consul's agent no longer had. The second sync knows those of the configuration.
+                self.removeForgotten(in: found, all: self.settings.inheritsStatuses && self.sync.fullSyncs == 1)
             }
             self.rows.settleDoubts(with: isAnother ? nil : found)
             self.compare(with: isAnother ? nil : found, at: now)

@@ -30,8 +30,6 @@ public struct AgentCore: Sendable {
     var sync = Sync()
     var confirmations = Confirmations()
     var outputs = Outputs()
-    /// The latest removals since the start, with the names of their services. A backup may bring these rows back.
-    var pastRemovals: RecentTable<RowKey, String> = RecentTable(limit: 8_192)
     /// The alias checks for services on this machine.
     var localAliases: Set<ByteKey> = []
     /// The file and line of each service of the configuration, by id.

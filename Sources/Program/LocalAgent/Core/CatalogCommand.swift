@@ -2,6 +2,7 @@ import APIModel
 import AccessPolicy
 import ClusterAPI
 import Protocol
+import Registry
 import SwiftProtobuf
 import Units
 
@@ -153,10 +154,10 @@ extension LocalRows {
         register.node = self.node.row
         var rows: [CatalogCommand.Row] = [.node(version: self.node.mark.version)]
         if let service {
-            register.service = service.row
+            register.service = service.row.written(byAgent: true)
             rows.append(.service(ByteKey(service.row.id), version: service.mark.version))
         }
-        register.checks = checks.map(\.row)
+        register.checks = checks.map { $0.row.written(byAgent: true) }
         for check in checks {
             rows.append(.check(ByteKey(check.row.id), version: check.mark.version, output: check.row.output))
         }
@@ -194,7 +195,7 @@ extension LocalRows {
         var outputs: [ByteKey: String] = [:]
     }
 
-    /// Compares all rows with the catalog. Rows that differ or are missing there become due. Removals stay due even if the catalog
+    /// Compares all rows with the catalog. Rows that differ, are missing there or have another writer become due. Removals stay due even if the catalog
     /// does not have the row: an earlier registration may still arrive, and then only a later removal deletes it.
     /// - Parameters:
     ///   - catalog: nil if the catalog does not have this node, or has another node with its name.
@@ -221,10 +222,15 @@ extension LocalRows {
                 self.services[key]?.row.tags = row.tags
                 result.tagsChanged = true
             }
-            self.services[key]?.mark.note(mine == row)
+            // Writing such a row again could take back tags that another program has just set.
+            let isOwn: Bool =
+                service.definition.enableTagOverride || catalog?.ownRows.contains(.service(row.id)) == true
+            self.services[key]?.mark.note(mine == row && isOwn)
         }
         for (key, check) in self.checks {
-            guard let row = checks[key], LocalRows.isSame(check.row, row, comparesOutput: comparesOutput) else {
+            guard let row = checks[key], catalog?.ownRows.contains(.check(row.id)) == true,
+                LocalRows.isSame(check.row, row, comparesOutput: comparesOutput)
+            else {
                 self.checks[key]?.mark.invalidate()
                 continue
             }

@@ -92,14 +92,6 @@ extension CheckDefinition {
     }
 }
 
-extension LogCheck {
-    /// True for the rows of `catalogForm`, which have both durations even if they are zero. A check that is registered directly
-    /// in the catalog lacks them, or has a definition.
-    var isWrittenByAgent: Bool {
-        !self.type.isEmpty && !self.interval.isEmpty && !self.timeout.isEmpty && self.definitionJson.isEmpty
-    }
-}
-
 /// The family of an address, derived only from its text.
 enum AddressFamily: String {
     case ipv4

@@ -1,5 +1,4 @@
 import ClusterAPI
-import Foundation
 import LocalAgent
 import Protocol
 import Testing
@@ -7,14 +6,16 @@ import Units
 
 /// The catalog has rows on this node that the agent does not know.
 struct RollbackTests {
-    private func catalog(id: String = testNodeUUID, _ change: (inout LogCheck) -> Void = { _ in }) -> CatalogNode {
+    private func catalog(
+        id: String = testNodeUUID, own: Set<RowKey> = [.service("shop"), .check("alive")],
+        _ change: (inout LogCheck) -> Void = { _ in }
+    ) -> CatalogNode {
         var (service, check) = (LogService(), LogCheck())
         (service.id, service.name) = ("shop", "shop")
         (check.id, check.serviceID, check.status) = ("alive", "shop", "passing")
-        (check.type, check.interval, check.timeout) = ("ttl", "0s", "0s")
         change(&check)
         var found = catalogNode(id: id, services: [service], checks: [check])
-        (found.node.meta[SeraiVersion.metaKey], found.recentChecks) = (SeraiVersion.number, ["alive"])
+        found.ownRows = own
         return found
     }
 
@@ -30,24 +31,21 @@ struct RollbackTests {
         return self.removals(agent.read(found))
     }
 
-    @Test func whatTheAgentOnceCheckedIsRemoved() {
-        #expect(self.firstSync(self.catalog()) == ["shop"])
-        #expect(self.firstSync(self.catalog { $0.serviceID = "" }) == ["alive"])
+    @Test func whatTheAgentOnceWroteIsRemoved() {
+        #expect(self.firstSync(self.catalog(own: [.service("shop")])) == ["shop"])
+        #expect(self.firstSync(self.catalog(own: [.check("alive")])) == ["shop", "alive"])
+        #expect(self.firstSync(self.catalog(own: [.check("alive")]) { $0.serviceID = "" }) == ["alive"])
     }
 
     @Test func aRollbackWithoutARestartIsNoticedAtTheNextFullSync() {
         var agent = Script.synced()
         #expect(agent.pass(.seconds(121)).contains("read"))
-        #expect(self.removals(agent.read(self.catalog())) == ["shop"])
+        #expect(self.removals(agent.read(self.catalog())) == ["shop", "alive"])
     }
 
     @Test func rowsOfOthersStay() {
-        #expect(self.firstSync(self.catalog { ($0.interval, $0.timeout) = ("", "") }).isEmpty)
-        #expect(self.firstSync(self.catalog { $0.definitionJson = .init(Array("{}".utf8)) }).isEmpty)
+        #expect(self.firstSync(self.catalog(own: [])).isEmpty)
         #expect(self.firstSync(self.catalog(), inherits: true).isEmpty)
         #expect(self.firstSync(self.catalog(id: strangerUUID)).isEmpty)
-        var (beforeUpgrade, afterUpgrade) = (self.catalog(), self.catalog())
-        (beforeUpgrade.node.meta[SeraiVersion.metaKey], afterUpgrade.recentChecks) = ("0.4.0", [])
-        #expect(self.firstSync(beforeUpgrade).isEmpty && self.firstSync(afterUpgrade).isEmpty)
     }
 }

@@ -3,6 +3,7 @@ import ClusterAPI
 import HealthChecks
 import LocalAgent
 import Protocol
+import Registry
 import Units
 
 /// An `AgentCore` in virtual time. Each function passes an event to it and returns its directives as text.
@@ -154,7 +155,9 @@ func catalogNode(
     node.address = "10.0.0.1"
     node.datacenter = "dc1"
     node.meta = meta
-    return CatalogNode(node: node, services: services, checks: checks)
+    return CatalogNode(
+        node: node, services: services.map { $0.written(byAgent: true) },
+        checks: checks.map { $0.written(byAgent: true) })
 }
 
 let strangerUUID = "99999999-2222-3333-4444-555555555555"
