@@ -32,15 +32,19 @@ public struct ExpiredTokens: Sendable {
             }
             tokens.append((place.name, life.modifyIndex))
         }
-        if tokens.isEmpty { tokens = self.takeOrphans(in: registry, methods, most) }
         if !tokens.isEmpty { return DocumentStore.deletion(of: AccessToken.kind, tokens) }
-        return self.rules(in: registry, methods, most)
+        let orphans: [Document] = self.takeOrphans(in: registry, methods, most)
+        if orphans.isEmpty { return self.rules(in: registry, methods, most) }
+        var command: LogCommand = DocumentStore.deletion(
+            of: AccessToken.kind, orphans.map { ($0.name, $0.modifyIndex) })
+        command.batch.commands += RevocationTable.commands(for: orphans, in: registry)
+        return command
     }
 
     /// The search reads all tokens, so it runs only if some have lost their method, and lasts for many commands.
     private mutating func takeOrphans(
         in registry: Registry, _ methods: Set<UInt64>, _ most: Int
-    ) -> [(name: String, modifyIndex: UInt64)] {
+    ) -> [Document] {
         func isOrphan(_ document: Document) -> Bool {
             TokenLives.Life(document).method.map { !methods.contains($0) } == true
                 && (registry.primaryDatacenter == nil || !document.isShared)
@@ -55,7 +59,7 @@ public struct ExpiredTokens: Sendable {
         defer { self.orphans = self.orphans.dropFirst(most) }
         // A restore may have brought the method back since the search.
         return self.orphans.prefix(most).compactMap { registry.document(AccessToken.kind, namedExactly: $0).value }
-            .filter(isOrphan).map { ($0.name, $0.modifyIndex) }
+            .filter(isOrphan)
     }
 
     /// Binding rules are few, but they change rarely.

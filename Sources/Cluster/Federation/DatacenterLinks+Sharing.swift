@@ -26,7 +26,6 @@ public protocol SharingPorts: Sendable {
 final class Sharing: Sendable {
     let service: CopyService
     let follower: CopyFollower
-    let revocations: RevocationRecorder
     let offers: Mutex<[PrimaryService: PrimaryService.Responder]>
     let others: Others = .init()
 
@@ -41,7 +40,6 @@ final class Sharing: Sendable {
             mirrors: { state in others.ports.withLock { $0 }?.isMigrating(state) ?? true },
             stall: { others.ports.withLock { $0 }?.stallOfMirror })
         self.service = service
-        self.revocations = RevocationRecorder(server, logger: logger)
         self.follower = CopyFollower(server, hasAccessControl: access != .off, logger: logger)
         self.offers = Mutex([.copy: service.answer])
     }
@@ -80,7 +78,6 @@ extension DatacenterLinks {
     /// Runs until cancelled.
     public func keepCopy(_ others: any SharingPorts) async {
         self.sharing.others.ports.withLock { $0 = others }
-        async let _: Void = self.sharing.revocations.run { self.ports.isLeader }
         await self.sharing.follower.run(
             over: self, leads: { self.ports.isLeader && self.known?.membership.successor == nil },
             keepState: others.keepState)
@@ -94,7 +91,10 @@ extension DatacenterLinks {
         var response = PeerResponse()
         do throws(ClusterError) {
             if let primary = self.known?.membership.primary {
-                throw .refused(.conflict, "the primary is \(primary.name)")
+                let circle: String =
+                    ", so neither is one, as after a restore from before a promotion: "
+                    + "run serai datacenter promote -force in the one that you choose"
+                throw .refused(.conflict, "the primary is \(primary.name)" + (primary.name == datacenter ? circle : ""))
             }
             guard let service = PrimaryService(rawValue: request.target), request.body.count <= 64 << 10,
                 let answer = self.sharing.offers.withLock({ $0[service] })
@@ -122,11 +122,9 @@ extension DatacenterLinks {
         try await self.contact(self.known?.membership.primary).askPrimary(service, body, timeout: timeout)
     }
 
-    /// A primary has all records. It only stores its notes of revoked tokens, so that they outlast a stop after the response.
+    /// A primary has all records.
     public func catchUp() async -> Bool? {
-        if self.known?.membership.primary != nil { return await self.sharing.follower.catchUp(over: self) }
-        await self.sharing.revocations.flush()
-        return true
+        self.known?.membership.primary == nil ? true : await self.sharing.follower.catchUp(over: self)
     }
 
     public var copyStatus: CopyStatus? {
@@ -193,11 +191,10 @@ extension DatacenterLinks {
         var own: [String] = CopyFollower.ownRecords(in: state).lines
         if try self.demandNoMigration().isAuthorityInUse(state) { own.insert("the mesh's CA and trust domain", at: 0) }
         guard replaces || own.isEmpty else {
-            var lines: [String] =
+            let lines: [String] =
                 ["The records of \(primary) would replace these of \(self.name):"] + own.map { "  " + $0 } + [
                     "Create those that you need in \(primary), then join with -replace. Keys and the catalog stay. A local token keeps a policy or role only if \(primary) has an equal one of the same name."
                 ]
-            if let cut = state.callsCutByLink { lines.append("Also, \(cut).") }
             throw .refused(.conflict, lines.joined(separator: "\n"))
         }
         return CopyPosition(primary: primary, replaces ? .replacing : .joining)

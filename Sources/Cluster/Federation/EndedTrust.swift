@@ -1,7 +1,6 @@
 import Certificates
 import ClusterAPI
 import FoundationEssentials
-import Logging
 import Protocol
 import Registry
 import Units
@@ -42,7 +41,7 @@ struct EndedTrust: Codable, Sendable {
 }
 
 extension DatacenterLinks {
-    /// Has the primary remove the members that were removed here. It throws if the primary has a root that was distrusted here.
+    /// Has the primary remove the members that were removed here. It throws if the primary has a root that has ended here.
     func endTrustAgain(at primary: Contact) async throws(ClusterError) {
         let state: Registry = try await self.ports.view(.default, timeout: .seconds(10)).registry
         let ended: EndedTrust = .init(try await self.read(), state.authority?.shownRoots)
@@ -55,18 +54,11 @@ extension DatacenterLinks {
             throw .refused(.conflict, "nothing was accepted: upgrade the servers of \(name) to 0.6.0 or later first")
         }
         guard let root = response.roots.first else { return }
-        let remedy: String = "run serai connect ca distrust -rotate in \(name)"
-        // A root ends by itself two lifetimes of a leaf after the next one has begun. An earlier end was an operator's.
-        let leafLife: Int64 = state.authority?.settings.leafLife ?? 0
-        guard UnixSeconds.now().rawValue - ended.rootsSince < 2 * leafLife else {
-            return self.logger.warning(
-                "a root that had ended is trusted again. If it has leaked, \(remedy)",
-                metadata: ["root": "\(root.printable)"])
-        }
         throw .refused(
             .conflict,
-            "nothing was accepted, because \(name) has the root \(root.printable), which was distrusted here: \(remedy), "
-                + "and accept again. With -revive-tokens, the root is trusted again")
+            "nothing was accepted, because \(name) has the root \(root.printable), which was distrusted or has ended here: "
+                + "run serai connect ca distrust -rotate in \(name), and accept again. With -revive-tokens, the root is trusted again"
+        )
     }
 }
 

@@ -71,7 +71,7 @@ public final class CopyFollower: Sendable {
         async let _: Void = self.keepChecking(over: link)
         var transfers: UInt64 = 0
         while !Task.isCancelled {
-            await self.wait(.seconds(600)) { $0 != nil && $0?.phase != .held }
+            await self.wait(.seconds(600)) { $0 != nil && ($0?.phase != .held || $0?.twins != nil) }
             do throws(ClusterError) {
                 if leads(), try await self.copyOnce(over: link, leads, keepState, transfers: &transfers) { continue }
             } catch {
@@ -95,7 +95,8 @@ public final class CopyFollower: Sendable {
         let stored: CopyPosition? = try await self.server.view(.default, timeout: .seconds(10)).reading {
             CopyPosition(in: $0)
         }
-        guard let before = stored, before.phase != .held else { return false }
+        guard let before = stored else { return false }
+        if before.phase == .held { return try await self.resume(before, over: link) }
         let asked: Instant = self.surroundings.now()
         let request: CopyRequest = self.request(before.phase == .following ? .changes : .whole, base: before.point)
         guard let first = try await self.firstPage(request, over: link, while: before) else { return true }
@@ -112,7 +113,7 @@ public final class CopyFollower: Sendable {
         if after.phase == .held, before.phase == .following,
             let point = try await self.equalPoint(to: state, over: link)
         {
-            after = CopyPosition(primary: before.primary, .following, point: point)
+            after = before.withSameRecords(.following, point: point)
             self.logger.notice("the primary has another past, but the same shared records: the copy goes on")
         }
         if after.phase == .following, before.phase == .replacing {
@@ -132,6 +133,23 @@ public final class CopyFollower: Sendable {
         }
         if after.phase == .following, before.phase == .replacing { await self.store(plan.relinkedTokens) }
         return true
+    }
+
+    /// Ends a hold if the primary goes on from the records here after all.
+    private func resume(_ held: CopyPosition, over link: any PrimaryLink) async throws(ClusterError) -> Bool {
+        await self.wait(.seconds(2)) { $0 != held }
+        for twin in held.twins ?? [] {
+            let page: CopyPage = try await self.ask(self.request(.point, base: twin), over: link, timeout: .seconds(10))
+            guard page.knowsBase, page.point.index >= twin.index else { continue }
+            guard let state = self.server.currentView?.registry, CopyPosition(in: state) == held else { break }
+            let command: LogCommand = DocumentStore.sharing(
+                try held.withSameRecords(.following, point: twin).commands(),
+                ifUnchanged: [CopyPosition.stored(in: state).value].compactMap { $0 })
+            _ = try await self.write(command, from: held.primary)
+            self.logger.notice("the primary has this datacenter's past again: the copy goes on")
+            return true
+        }
+        return false
     }
 
     /// A token that somebody has changed or deleted meanwhile stays so.

@@ -85,17 +85,33 @@ public struct CopyPlan: Sendable {
             changed: .init(self.changed.tokensLast) {
                 $0.label(replacing: self.state.document($0.kind, namedExactly: $0.name).value)
             }, removed: records(self.removed))
-        let revoked: [String] = (self.added + self.changed).filter { RevokedTokens.contains($0, in: self.state) }.map(
-            \.name)
+        let revoked: [String] = (self.added + self.changed).filter(self.isRevoked).map(\.name)
         if !revoked.isEmpty { preview.revoked = revoked }
         return preview
+    }
+
+    /// The tokens of a deleted auth method stay stored for a while.
+    private func isRevoked(_ document: Document) -> Bool {
+        guard document.kind == AccessToken.kind else { return false }
+        guard let present = self.state.document(AccessToken.kind, namedExactly: document.name).value else {
+            return RevocationTable.contains(document, in: self.state)
+        }
+        return present.isShared && present.endsWithMethod && self.state.accessToken(document.name).value == nil
+    }
+
+    /// What the primary has deleted. Records also go by a join and by `accept`, which revoke nothing.
+    private var deleted: [Document] {
+        let isFollowed: Bool = CopyPosition(in: self.state)?.phase == .following && self.head?.knowsBase == true
+        return isFollowed && self.position?.phase == .following
+            ? self.removed.suffix(Int(RevocationTable.mostKept)) : []
     }
 
     /// The difference as row streams. There is at least one.
     public func pieces(bytes limit: Int = 1 << 20) -> [[UInt8]] {
         var (pieces, rows, bytes): ([[UInt8]], Registry, Int) = ([], Registry(), 0)
+        let revocations: [Document] = self.deleted.compactMap { RevocationTable.row(for: $0, in: self.state) }
         for document in self.removed.map({ Document(kind: $0.kind, name: $0.name, body: []) }) + self.changed
-            + self.added
+            + self.added + revocations
         {
             if bytes >= limit {
                 pieces.append(rows.encodedRows(.restorable))
@@ -124,7 +140,10 @@ public struct CopyPlan: Sendable {
         let pages: [Document] = staged.enumerated().map {
             Document(kind: Registry.copyPageKind, name: "\($0.offset)", body: [], modifyIndex: $0.element)
         }
-        var command: LogCommand = DocumentStore.sharing(try position.commands(), ifUnchanged: self.conditions + pages)
+        // The pieces have all revocations. These commands bound their table.
+        let bounding: [LogCommand] = RevocationTable.commands(for: self.deleted.tokensLast.suffix(2), in: self.state)
+        var command: LogCommand = DocumentStore.sharing(
+            try position.commands() + bounding, ifUnchanged: self.conditions + pages)
         command.copy.rows = Data(piece)
         return command
     }
@@ -136,11 +155,9 @@ public struct CopyPlan: Sendable {
         guard let head, let before = CopyPosition(in: self.state), before.phase != .held else { return nil }
         let loses: Bool = before.phase == .joining && self.losesRecords
         let goesBack: Bool = head.point.index < before.point?.index ?? 0
-        let after: CopyPosition =
-            !head.knowsBase || loses || goesBack
-            ? CopyPosition(primary: before.primary, .held, point: before.point)
-            : CopyPosition(primary: before.primary, .following, point: head.point)
-        return after == before ? nil : after
+        if !head.knowsBase || loses || goesBack { return before.withSameRecords(.held, point: before.point) }
+        if before.phase == .following, before.point == head.point { return nil }
+        return CopyPosition(primary: before.primary, .following, point: head.point)
     }
 }
 

@@ -20,6 +20,9 @@ public struct CopyPosition: Codable, Sendable, Equatable {
     public var phase: Phase
     /// Only a primary that has this in its past is copied.
     public var point: CopyPoint?
+    /// Earlier points whose records are those here. A held copy goes on by itself if the primary has one in its past, as when the
+    /// link returns from a restored copy to the original.
+    var twins: [CopyPoint]?
 
     public init(primary: String, _ phase: Phase, point: CopyPoint? = nil) {
         (self.primary, self.phase, self.point) = (primary, phase, point)
@@ -29,6 +32,15 @@ public struct CopyPosition: Codable, Sendable, Equatable {
     public init?(in state: Registry) {
         guard let primary = state.primaryDatacenter, let document = Self.stored(in: state).value else { return nil }
         self = (try? CopyJSON.value(document.body)) ?? CopyPosition(primary: primary, .held)
+    }
+
+    /// The position after a step that changes no record.
+    func withSameRecords(_ phase: Phase, point: CopyPoint?) -> CopyPosition {
+        var next: CopyPosition = .init(primary: self.primary, phase, point: point)
+        let own: [CopyPoint] = self.phase == .following ? [self.point].compactMap { $0 } : []
+        let twins: [CopyPoint] = (self.twins ?? []).filter { !own.contains($0) } + own
+        next.twins = twins.isEmpty ? nil : Array(twins.suffix(4))
+        return next
     }
 
     static func stored(in state: Registry) -> Answer<Document?> {

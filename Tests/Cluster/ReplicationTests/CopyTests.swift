@@ -184,15 +184,17 @@ struct CopyTests {
         try here.put(AuthMethod.kind, "m", "{}")
         let backup = here.state
         for name in ["a", "kept"] { try here.token(name, isLogin: name == "a" && fate == "method deleted") }
-        var revoked = RevokedTokens()
-        #expect(revoked.missing(in: here.state, at: 0).isEmpty)
+        let ended = try #require(here.state.document(AccessToken.kind, namedExactly: "a").value)
         switch fate {
         case "method deleted": try here.run(DocumentStore.deleting(AuthMethod.kind, "m"))
         case "restored away": try here.restore(backup)
-        default: try here.run(DocumentStore.deleting(AccessToken.kind, "a"))
+        default:
+            for command in RevocationTable.commands(for: [ended], in: here.state) { try here.run(command) }
+            try here.run(DocumentStore.deleting(AccessToken.kind, "a"))
+            var older = backup
+            RevocationTable.carry(from: here.state, into: &older)
+            try here.restore(older)
         }
-        for document in revoked.missing(in: here.state, at: 0) { try here.run(DocumentStore.putting(document)) }
-        #expect(revoked.missing(in: here.state, at: 0).isEmpty)
 
         for name in ["kept", "new"] { try there.token(name) }
         var token = AccessToken()
@@ -203,6 +205,16 @@ struct CopyTests {
         let request = CopyRequest(.preview, base: nil, hasAccessControl: true)
         try plan.add(source.page(for: request, in: there.state, there.secrets, id: 1))
         #expect(plan.preview(of: "dc2").revoked == (fate.hasSuffix("deleted") ? ["a"] : nil))
+    }
+
+    @Test func theCopyThatDeletesATokenRecordsThat() throws {
+        var pair = try Pair()
+        try pair.secondary.put(Registry.linksKind, Registry.presentLinks, "{}")
+        try pair.primary.token("a")
+        try pair.copy()
+        try pair.primary.run(DocumentStore.deleting(AccessToken.kind, "a"))
+        try pair.copy()
+        #expect(RevocationTable.all(in: pair.secondary.state).map(\.name) == ["a"])
     }
 
     @Test func aChangeCostsOneRecordAndALocalTokenNone() throws {

@@ -1,3 +1,4 @@
+import AccessPolicy
 import FoundationEssentials
 import Protocol
 import Registry
@@ -113,7 +114,19 @@ public struct DocumentStore: Sendable {
         var command = Self.deleting(kind, name)
         command.documentDelete.onlyIfUnchanged = index != nil
         command.documentDelete.casIndex = index ?? 0
-        return try await self.write(command)
+        guard kind == AccessToken.kind, self.cluster.currentView?.reading({ $0.hasLinksDocument }) != false else {
+            return try await self.write(command)
+        }
+        let state: Registry = try await self.registry()
+        // Only the copy may delete the global tokens of a secondary.
+        guard var token = state.document(kind, namedExactly: name).value, state.primaryDatacenter == nil else {
+            return try await self.write(command)
+        }
+        let rows: [LogCommand] = RevocationTable.commands(for: [token], in: state)
+        token.modifyIndex = index ?? 0
+        var both: LogCommand = Self.sharing([command] + rows, ifUnchanged: index == nil ? [] : [token])
+        both.copy.isShared = false
+        return try await self.write(rows.isEmpty ? command : both, shownAs: command)
     }
 
     /// The command that writes a document, for tests and the simulator, where all servers know documents.
@@ -192,7 +205,7 @@ public struct DocumentStore: Sendable {
         return .outdated
     }
 
-    private func write(_ command: LogCommand) async throws(ClusterError) -> Outcome {
+    private func write(_ command: LogCommand, shownAs shown: LogCommand? = nil) async throws(ClusterError) -> Outcome {
         try await self.prepareServers()
         let result: LogResult
         if let author = self.author {
@@ -204,7 +217,7 @@ public struct DocumentStore: Sendable {
         } else {
             result = try await self.cluster.propose(command, identity: self.identity, timeout: self.writeTimeout)
         }
-        self.onWritten?(command, result)
+        self.onWritten?(shown ?? command, result)
         return switch result.kind {
         case .ok(true), .batch: .done
         case .failure(let failure): .refused(failure)

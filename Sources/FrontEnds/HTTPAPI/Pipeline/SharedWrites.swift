@@ -30,7 +30,6 @@ extension HTTPAPI {
         if let response = try await self.forwardToPrimary(request, links, state) { return response }
         let response: APIResponse = try await here()
         guard response.status == 200, !request.method.isRead else { return response }
-        _ = await links.catchUp()
         let names: [String] = links.unreached
         if names.isEmpty { return response }
         return response.warning(
