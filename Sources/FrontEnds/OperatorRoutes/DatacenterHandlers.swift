@@ -79,13 +79,9 @@ enum DatacenterHandlers {
             try fields.refuseOthers(than: ["Token", "Addresses", "Replace"])
             return (Secret(try fields.string("Token")), try fields.strings("Addresses"), try fields.bool("Replace"))
         }
-        // Without `Replace`, the refusal has said so beforehand.
-        let cut: String? =
-            api.cluster.otherDatacenters.isEmpty ? try await api.view(.stale).registry.callsCutByLink : nil
-        let response: APIResponse = try await self.change(api, request) { links, store throws(ClusterError) in
+        return try await self.change(api, request) { links, store throws(ClusterError) in
             try await links.join(token, addresses: addresses, replaces: replaces, store)
         }
-        return cut.map(response.warning) ?? response
     }
 
     /// Without the `Point` of a preview, it changes nothing and returns one.

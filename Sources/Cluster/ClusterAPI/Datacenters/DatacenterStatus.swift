@@ -74,14 +74,12 @@ public struct DatacenterInvitation: Sendable, Codable {
     public var token: String
     /// As in RFC 3339.
     public var expires: String
-    /// Says which calls the link would cut. Nil if it cuts none.
-    public var warning: String?
 
     public init(name: String, token: String, expires: String) {
         (self.name, self.token, self.expires) = (name, token, expires)
     }
 
     private enum CodingKeys: String, CodingKey {
-        case name = "Name", token = "Token", expires = "Expires", warning = "Warning"
+        case name = "Name", token = "Token", expires = "Expires"
     }
 }

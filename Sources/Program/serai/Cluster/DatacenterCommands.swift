@@ -57,7 +57,6 @@ struct DatacenterToken: AsyncParsableCommand {
         let invitation: DatacenterInvitation = try await self.api.client().changeLinks(
             .PUT, "token", body: JSONText.body(request), failing: "Error creating the token"
         ).decoded(DatacenterInvitation.self)
-        if let warning = invitation.warning { Output.error("Warning: \(warning.printable)") }
         if self.api.format == .json { return Output.line(try JSONText.indented(invitation)) }
         Output.line(invitation.token)
         Progress.note(
