@@ -66,6 +66,7 @@ let modules: [Module] = [
     Module(path: "Base/Filter", imports: ["Pattern"]),
     Module(path: "Base/HCL", imports: ["JSON", "TextFiles"]),
     Module(path: "Base/Protocol", imports: ["Units"], products: [protobuf], tested: false, skipsAccessChecks: true),
+    Module(path: "Cluster/Succession", imports: ["Units", "Protocol"]),
     Module(path: "Mesh/EnvoyProtocol", products: [protobuf], tested: false, optimized: false),
     Module(path: "Network/DNSCodec", imports: ["Units"]),
     Module(path: "State/Raft", imports: ["Units"], products: [deque], testsCompute: true),
@@ -123,7 +124,8 @@ let modules: [Module] = [
         path: "Network/Sockets", imports: ["Units", "TextFiles", "Certificates", "Files", "Threads"],
         products: [nioCore, nioPosix, nioSSL, nioTLS]),
     Module(
-        path: "Cluster/Transport", imports: ["Units", "Protocol", "Raft", "Threads", "Certificates", "Sockets"],
+        path: "Cluster/Transport",
+        imports: ["Units", "Protocol", "Raft", "Threads", "Certificates", "Sockets", "Succession"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging]),
     Module(
         path: "Network/WebClient", imports: ["Units", "Sockets", "Threads"],
@@ -218,7 +220,7 @@ let modules: [Module] = [
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "Replica", "Storage", "Certificates", "Transport",
             "Files",
         ], products: [protobuf],
-        testImports: ["FaultDisk"], optimized: false),
+        testImports: ["FaultDisk", "Succession"], optimized: false),
     Module(
         path: "Cluster/KeyRotation",
         imports: [
@@ -245,20 +247,20 @@ let modules: [Module] = [
         path: "Cluster/AgentLink",
         imports: [
             "Units", "Protocol", "Raft", "Registry", "Diagnosis", "Storage", "Certificates", "Transport", "ClusterAPI",
-            "RaftRecovery", "Views", "NodeParts", "Threads", "Sockets",
+            "RaftRecovery", "Views", "NodeParts", "Threads", "Sockets", "Succession",
         ], products: [nioCore, logging], testProducts: [nioPosix]),
     Module(
         path: "Cluster/Federation",
         imports: [
             "JSON", "Units", "Protocol", "Registry", "Cryptography", "Certificates", "Transport", "ClusterAPI", "Audit",
             "NodeParts", "Threads", "Views", "AgentLink", "Replication", "PreparedQueries", "MeshPolicy",
-            "Files", "Dialing",
+            "Files", "Dialing", "Succession",
         ], products: [logging, protobuf]),
     Module(
         path: "Cluster/Peering",
         imports: [
             "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "Files", "Cryptography", "Certificates",
-            "Transport", "ClusterAPI", "Audit", "NodeParts", "Federation", "MeshCA", "Dialing", "Threads",
+            "Transport", "ClusterAPI", "Audit", "NodeParts", "Federation", "MeshCA", "Dialing", "Threads", "Succession",
         ], products: [nioCore, nioSSL, logging], testProducts: [nioPosix]),
     Module(
         path: "Cluster/Server",
@@ -563,8 +565,10 @@ let modules: [Module] = [
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
     Module(path: "Testing/DialSimulation", imports: ["Units", "Dialing"], skipsAccessChecks: true),
+    Module(path: "Testing/SuccessionSimulation", imports: ["Units", "Protocol", "Succession"]),
     Module(
-        path: "Testing/simulate", imports: ["RaftInvariants", "Simulation", "DialSimulation"], products: [arguments],
+        path: "Testing/simulate", imports: ["RaftInvariants", "Simulation", "DialSimulation", "SuccessionSimulation"],
+        products: [arguments],
         tested: false, kind: .executable),
     Module(
         path: "Testing/judge", imports: ["Linearizability"], products: [arguments], tested: false, kind: .executable),

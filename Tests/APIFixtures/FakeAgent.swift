@@ -222,7 +222,7 @@ public final class FakeSnapshot: SnapshotAPI {
         ReadBackup(state: Registry(), made: nil)
     }
 
-    public func restore(_ archive: BodyStream) async throws(ClusterError) -> String {
+    public func restore(_ archive: BodyStream) async throws(ClusterError) -> (former: String, nextStep: String?) {
         var bytes: [UInt8] = []
         do {
             while let piece = try await archive.next() { bytes += Array(piece.readableBytesView) }
@@ -231,6 +231,6 @@ public final class FakeSnapshot: SnapshotAPI {
         }
         if bytes == Array("junk".utf8) { throw .refused(.invalid, "not a snapshot") }
         self.kept.withLock { $0 = bytes }
-        return "/data/before-restore/1.snap"
+        return ("/data/before-restore/1.snap", nil)
     }
 }

@@ -51,15 +51,10 @@ extension AgentLink {
     func storeGeneration() {
         let stored = GenerationFiles(in: self.settings.dataDirectory)
         self.store(self.generations.newest?.description ?? "a generation", failureLevel: .error) {
-            if let newest = self.generations.newest {
-                try stored.write(newest, to: .newest)
-            } else {
-                try stored.remove(.newest)
-            }
+            if let newest = self.generations.newest { try stored.write(newest, to: .newest) }
         }
         guard let heard = self.generations.newest else { return }
-        self.logger.notice(
-            "this agent follows \(heard), and no longer uses servers from before it, unless they have kept serving")
+        self.logger.notice("this agent follows \(heard), and no longer uses the servers that it has declared lost")
         self.state.withLock { $0.core.candidates.give(heard.survivor.address) }
     }
 

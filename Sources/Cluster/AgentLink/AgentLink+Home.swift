@@ -6,6 +6,7 @@ import Logging
 import NodeParts
 import Protocol
 import Registry
+import Succession
 import Synchronization
 import Threads
 import Transport
@@ -59,9 +60,7 @@ extension AgentLink {
         let reason: String
         switch verdict {
         case .use:
-            if let server = try pool.connection(to: address).remote {
-                self.generations.noteLease(at: server, as: self.nodeID)
-            }
+            if let server = try pool.connection(to: address).remote { self.generations.noteLease(at: server) }
             return
         case .notYet:
             throw .unreachable(address: address, reason: "it has another history or datacenter", reached: .node)
@@ -95,17 +94,17 @@ extension AgentLink {
             command: "serai snapshot restore backup.snap")
     }
 
-    /// Asks the servers of the cluster that this agent has left, so that it returns as soon as they do.
+    /// Asks the servers of the clusters that this agent has left, so that it returns as soon as they do.
     func lookForFormerCluster() async {
         let (stored, isDue): (HomeCluster.Stored, Bool) = self.state.withLock { state in
-            guard state.home.stored.former != nil, SystemClock.now() >= state.nextLookBack else {
+            guard !state.home.stored.formers.isEmpty, SystemClock.now() >= state.nextLookBack else {
                 return (.init(), false)
             }
             state.nextLookBack = SystemClock.now() + .seconds(3) + state.core.spreadTime
             return (state.home.stored, true)
         }
         guard isDue,
-            let address = Set(stored.former?.servers ?? []).subtracting(stored.present?.servers ?? []).randomElement()
+            let address = Set(stored.formerServers).subtracting(stored.present?.servers ?? []).randomElement()
         else { return }
         var request = PeerRequest()
         request.status = PeerStatus()
@@ -136,7 +135,7 @@ extension HomeCluster.Stored {
             (known.began, known.lastLease) = (0, known.lastLease / Nanoseconds.seconds(600).rawValue)
             return known
         }
-        return self.former != other.former || self.refused != other.refused
+        return self.formers != other.formers || self.refused != other.refused
             || rounded(self.present) != rounded(other.present)
     }
 }

@@ -8,6 +8,7 @@ import NodeParts
 import Protocol
 import Registry
 import Storage
+import Succession
 import Synchronization
 import Threads
 import Transport
@@ -118,7 +119,7 @@ public final class AgentLink: Sendable {
         self.key = files.key
         self.formerCertificate = files.formerCertificate
         self.nodeID = files.nodeID
-        self.generations = GenerationGate(newest: files.generation, wallTime: SystemClock.wallTime)
+        self.generations = GenerationGate(newest: files.generation)
         self.generations.ignored = files.shutOut
         self.identities = IdentityGuard(host: settings.advertiseAddress, advice: Self.findingAsCopy(settings).logLine)
         var candidates = ServerCandidates(given: settings.join.shuffled())

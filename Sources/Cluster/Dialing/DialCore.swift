@@ -19,6 +19,8 @@ public struct DialCore<Answer: Sendable>: Sendable {
     private let settings: DialSettings
     /// The addresses in the record.
     private var stored: [String] = []
+    /// Those of an original that was left for its copy. They are probed beside a conversation, too.
+    private var formers: [String] = []
     /// The addresses from which far servers have called, and when.
     private var callers: [String: Instant] = [:]
     private var dialed: [String] = []
@@ -33,8 +35,8 @@ public struct DialCore<Answer: Sendable>: Sendable {
 
     // MARK: - Inputs
 
-    public mutating func dial(_ addresses: [String], now: Instant) -> [DialDirective] {
-        self.stored = addresses
+    public mutating func dial(_ addresses: [String], formers: [String] = [], now: Instant) -> [DialDirective] {
+        (self.stored, self.formers) = (addresses, formers)
         return self.settle(now: now)
     }
 
@@ -85,8 +87,9 @@ public struct DialCore<Answer: Sendable>: Sendable {
         endpoint.failures += 1
         endpoint.nextProbe = endpoint.lastProbe + self.settings.backoff.pause(after: endpoint.failures) { jitter % $0 }
         self.endpoints[address] = endpoint
-        let (isPeer, wasConversing): (Bool, Bool) = (self.settings.purpose == .peer, self.conversation != nil)
-        self.endConversation()
+        let isPeer: Bool = self.settings.purpose == .peer
+        let wasConversing: Bool = self.conversation?.address == address
+        if wasConversing { self.endConversation() }
         // A silent connection may be dead for good. A load balancer may lead to another server next time.
         if failure.kind == .timedOut || wasConversing || isPeer && failure.kind == .declined {
             self.directives.append(.disconnect(address))
@@ -98,11 +101,12 @@ public struct DialCore<Answer: Sendable>: Sendable {
     private func wanted(at now: Instant) -> [String] {
         if self.isClosed { return [] }
         // A conversation that works outlasts its address in the record.
-        if let conversation { return [conversation.address] }
+        if let conversation { return Set([conversation.address] + self.formers).sorted() }
         // A removed server may still call. Callers count only while the stored addresses don't lead to a leader.
         let isServed: Bool =
             self.reach.health(at: now) == .active && self.reach.usable.contains(where: self.stored.contains)
-        return Set(self.stored + (isServed ? [] : Array(self.callers.keys))).sorted()
+        let callers: [String] = isServed ? [] : Array(self.callers.keys)
+        return Set(self.stored + self.formers + callers).sorted()
     }
 
     /// Gives each wanted address a job, and leaves all others.

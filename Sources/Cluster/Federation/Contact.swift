@@ -32,7 +32,7 @@ final class Contact: Sendable {
     init(_ link: Link, _ ports: any FederationPorts, access: AccessMode, files: FarViewFiles?, logger: Logger) {
         let record = Record(link)
         (self.record, self.ports) = (record, ports)
-        self.home = Mutex(LinkHome(link, at: SystemClock.now()))
+        self.home = Mutex(LinkHome(link.home, at: SystemClock.now()))
         self.pool = ports.pool(for: LinkTrust { peer in record.link.withLock { $0.refusal(of: peer) } })
         var logger: Logger = logger
         logger[metadataKey: "remote"] = "\(link.name)"
@@ -49,7 +49,7 @@ final class Contact: Sendable {
 
     func update(_ link: Link) {
         self.record.link.withLock { $0 = link }
-        self.home.withLock { $0.update(link, at: SystemClock.now()) }
+        self.home.withLock { $0.update(link.home, at: SystemClock.now()) }
         if !link.isSuspended { self.dialer.dial(link.dialed) }
     }
 
@@ -85,11 +85,14 @@ final class Contact: Sendable {
             return .failed(DialFailure(.refused, "\(address) is not configured with datacenter = \"\(link.name)\""))
         }
         if let history = response.history {
-            let (own, hasLeader): (Link, Bool) = (response.own, response.hasLeader)
-            let refusal: String? = self.home.withLock {
-                $0.refusal(of: history, own: own, hasLeader: hasLeader, at: SystemClock.now())
+            let (servers, hasLeader): ([String], Bool) = (response.own.servers.flatMap(\.addresses), response.hasLeader)
+            let isAccepted: Bool = self.home.withLock {
+                $0.accepts(history, servers: servers, hasLeader: hasLeader, at: SystemClock.now())
             }
-            if let refusal { return .failed(DialFailure(.declined, "\(address): \(refusal)")) }
+            guard isAccepted else {
+                let text: String = "\(address): it is a copy of \(link.name), and the link waits for the original"
+                return .failed(DialFailure(.declined, text))
+            }
         }
         if response.roster == nil, response.rosterVersion == last?.rosterVersion { response.roster = last?.roster }
         return .answered(response, !response.hasLeader ? .leaderless : response.isLeader ? .leader : .follower)

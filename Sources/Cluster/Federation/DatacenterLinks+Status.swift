@@ -1,7 +1,7 @@
-import AgentLink
 import Certificates
 import ClusterAPI
 import Dialing
+import Succession
 import Units
 
 extension DatacenterLinks: DatacenterAPI {
@@ -58,9 +58,14 @@ extension DatacenterLinks: DatacenterAPI {
             status.lastError =
                 link.isSuspended
                 ? "only a restored backup had this link: serai datacenter resume \(link.name) opens it"
-                : reach.failure(besides: reached.flatMap(\.addresses) + (link.home?.former?.servers ?? []))
+                : reach.failure(besides: reached.flatMap(\.addresses) + (link.home?.formerServers ?? []))
             if let there = reach.best.flatMap({ AccessMode(rawValue: $0.access) }), there != self.access {
                 status.warnings = ["\(link.name) has \(there.words), but \(self.name) has \(self.access.words)"]
+            }
+            if link.home?.formers.isEmpty == false {
+                status.warnings.append(
+                    "it is a copy, and the link returns to the original when that responds. If the original is lost, "
+                        + "run serai operator raft take-over in \(link.name)")
             }
             if reach.best?.holdsCopy == true {
                 status.warnings.append(

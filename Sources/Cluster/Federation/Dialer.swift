@@ -21,7 +21,9 @@ public final class Dialer<Answer: Sendable>: Sendable {
     public var reach: Reachability<Answer> { self.core.withLock { $0.reach } }
     var isClosed: Bool { self.core.withLock { $0.isClosed } }
 
-    public func dial(_ addresses: [String]) { self.tell { $0.dial(addresses, now: $1) } }
+    public func dial(_ addresses: [String], formers: [String] = []) {
+        self.tell { $0.dial(addresses, formers: formers, now: $1) }
+    }
 
     func noteCall(from address: String) { self.tell { $0.noteCall(from: address, now: $1) } }
 

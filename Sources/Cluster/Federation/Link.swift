@@ -1,6 +1,6 @@
-import AgentLink
 import ClusterAPI
 import FoundationEssentials
+import Succession
 import Transport
 import Units
 
@@ -31,7 +31,7 @@ public struct Link: Codable, Sendable, Equatable {
 
     /// Where its servers are called.
     var dialed: [String] {
-        self.addresses.isEmpty ? self.servers.flatMap(\.addresses) + (self.home?.former?.servers ?? []) : self.addresses
+        self.addresses.isEmpty ? self.servers.flatMap(\.addresses) + (self.home?.formerServers ?? []) : self.addresses
     }
 
     public func admits(_ peer: LinkPeer) -> Bool { peer.cluster == self.cluster && self.pins.contains(peer.pin) }

@@ -1,6 +1,6 @@
-import AgentLink
 import ClusterAPI
 import Registry
+import Succession
 import Transport
 import Units
 

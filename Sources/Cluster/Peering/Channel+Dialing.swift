@@ -87,16 +87,21 @@ extension Channel {
         let own: PeerFacts? =
             self.ports.isLeader ? self.ports.currentView.map { self.ports.facts(for: record, in: $0.registry) } : nil
         let request: PeerRequest = PeerMethod.hello.request(record.peerID, body: own.map(LinkJSON.bytes) ?? [])
-        guard let facts: PeerFacts = LinkJSON.value(try await self.call(request, at: address, isSmall: true).body)
-        else {
+        let response: PeerHTTPResponse = try await self.call(request, at: address, isSmall: true)
+        guard let facts: PeerFacts = LinkJSON.value(response.body) else {
             throw DialFailure(.declined, "the response of \(address) can't be read")
         }
-        if own != nil { await self.learn(facts) }
+        let history: PeerHistory? = PeerHistory(in: response.headers)
+        guard self.accepts(history) else {
+            throw DialFailure(.declined, "\(address) is a restored copy of the peer: this side waits for the original")
+        }
+        if own != nil { await self.learn(facts, from: history) }
     }
 
     private func call(_ request: PeerRequest, at address: String, isSmall: Bool = false) async throws(DialFailure)
         -> PeerHTTPResponse
     {
+        let request: PeerRequest = PeerHistory(of: self.ports).attached(to: request)
         let response: PeerResponse
         do throws(TransportError) {
             let connection: PeerConnection =
@@ -116,9 +121,10 @@ extension Channel {
     /// The peer responds from a linearizable read. Only the leader asks, because it stores the end.
     private func isDeleted(at address: String) async -> Bool? {
         guard self.ports.isLeader, let link = self.record.link else { return nil }
-        let exists: Bool? = try? await self.ports.visit(
-            link, at: address, PeerMethod.exists.request(link.id), timeout: Self.timeout)
-        return exists.map { !$0 }
+        let request: PeerRequest = PeerHistory(of: self.ports).attached(to: PeerMethod.exists.request(link.id))
+        let response: DeletionResponse? = try? await self.ports.visit(link, at: address, request, timeout: Self.timeout)
+        guard let response, self.obeysDeletion(by: response.history) else { return nil }
+        return response.exists.map { !$0 }
     }
 
     private func end() async {

@@ -4,6 +4,7 @@ import Dialing
 import Federation
 import NIOCore
 import Registry
+import Succession
 import Synchronization
 import Transport
 import Units
@@ -12,6 +13,7 @@ import Units
 final class Channel: Sendable {
     struct State: Sendable {
         var record: PeeringRecord
+        var home: LinkHome
         var task: Task<Void, Never>?
         var source: RowSource = .init()
         /// Why the last rows of the peer have not arrived.
@@ -32,7 +34,9 @@ final class Channel: Sendable {
 
     final class Shared: Sendable {
         let state: Mutex<State>
-        init(_ record: PeeringRecord) { self.state = Mutex(State(record: record)) }
+        init(_ record: PeeringRecord) {
+            self.state = Mutex(State(record: record, home: LinkHome(record.home, at: SystemClock.now())))
+        }
     }
 
     /// One peer's work takes one thread at most.
@@ -82,8 +86,11 @@ final class Channel: Sendable {
     var record: PeeringRecord { self.with { $0.record } }
 
     func update(_ record: PeeringRecord) {
-        self.with { $0.record = record }
-        if record.dials { self.dialer.dial(record.link?.addresses ?? []) }
+        self.with { state in
+            state.record = record
+            state.home.update(record.home, at: SystemClock.now())
+        }
+        if record.dials { self.dialer.dial(record.link?.addresses ?? [], formers: record.formerAddresses ?? []) }
     }
 
     func close(_ reason: ClusterError) {
@@ -91,6 +98,30 @@ final class Channel: Sendable {
         self.with { $0.task.take() }?.cancel()
         self.imports.close(reason)
         self.pool.shutdown()
+    }
+
+    // MARK: - Copies of the peer
+
+    /// False for a restored copy of the peer, while the original may still respond.
+    func accepts(_ history: PeerHistory?) -> Bool {
+        guard let history else { return true }
+        return self.judge { $0.accepts(history.far, servers: history.servers, hasLeader: history.hasLeader, at: $1) }
+    }
+
+    /// False for a restored copy of the peer, until an operator has declared the original lost.
+    func obeysDeletion(by history: PeerHistory?) -> Bool {
+        guard let history else { return true }
+        return self.judge { $0.isFinal(history.far, servers: history.servers, at: $1) }
+    }
+
+    private func judge(_ question: (inout LinkHome, Instant) -> Bool) -> Bool {
+        let age: Nanoseconds? = self.imports.rows?.age
+        return self.with { (state: inout State) -> Bool in
+            let now: Instant = SystemClock.now()
+            // A peer that dials may call only some servers here. The others know from the rows that it is not silent.
+            if let age, !state.record.dials { state.home.noteHeard(ago: age, at: now) }
+            return question(&state.home, now)
+        }
     }
 
     // MARK: - Rows
@@ -167,8 +198,8 @@ final class Channel: Sendable {
 
     /// Stores what has changed. A peer gets 16 log entries at once, and then one in a minute.
     /// - Parameter facts: nil if they can't be read.
-    func learn(_ facts: PeerFacts?) async {
-        let failure: String? = await self.store(facts)
+    func learn(_ facts: PeerFacts?, from history: PeerHistory?) async {
+        let failure: String? = await self.store(facts, from: history)
         guard let failure else { return self.with { $0.unstored = nil } }
         if Task.isCancelled { return }
         let reason: String = "the peer's old roots, keys and addresses stay in use: \(failure)"
@@ -177,12 +208,14 @@ final class Channel: Sendable {
     }
 
     /// - Returns: the failure.
-    private func store(_ facts: PeerFacts?) async -> String? {
+    private func store(_ facts: PeerFacts?, from history: PeerHistory?) async -> String? {
         guard let registry = self.ports.currentView?.registry else { return nil }
-        let known: PeeringRecord = self.record
+        let (known, home): (PeeringRecord, LinkHome) = self.with { ($0.record, $0.home) }
         guard let facts, facts.isWellFormed, facts.link.cluster == known.link?.cluster, facts.link.id == known.peerID
         else { return "its message is malformed" }
+        guard home.record == nil || home.isCurrent(history?.far) else { return nil }
         var record: PeeringRecord = known
+        record.follow(home.record)
         record.learn(facts, in: registry)
         guard record != known else { return nil }
         let mayWrite: Bool = self.with { state in
@@ -192,7 +225,12 @@ final class Channel: Sendable {
             return true
         }
         guard mayWrite else { return "it changes them too often. One change in a minute is stored" }
-        return await self.ports.change(known, by: Place.of(peer: known.name)) { $0.learn(facts, in: $1) }
+        return await self.ports.change(known, by: Place.of(peer: known.name)) { stored, newest in
+            // Another server may have returned to the original meanwhile.
+            guard stored.home == known.home else { return }
+            stored.follow(home.record)
+            stored.learn(facts, in: newest)
+        }
     }
 }
 

@@ -19,6 +19,11 @@ public struct PeerDoor: LinkHandler {
     /// Seven servers need 15.
     private static let requestsMax: Int = 20
 
+    private static let copyRefused: ClusterError = .refused(
+        .unavailable,
+        "the peer takes this cluster for a restored copy, and keeps to the original. If that is lost, run serai operator raft take-over here"
+    )
+
     /// - Parameter federation: gets all other clusters.
     public init(_ peerings: Peerings, before federation: any LinkHandler, audit: AuditTrail?) {
         (self.peerings, self.federation, self.audit) = (peerings, federation, audit)
@@ -55,20 +60,25 @@ public struct PeerDoor: LinkHandler {
                 return state.requests <= Self.requestsMax
             })
         else { return .failure(.tooMany, "the peer has too many open requests") }
+        let history: PeerHistory? = PeerHistory(in: request.headers)
+        guard channel.accepts(history) else { return Self.response(to: Self.copyRefused) }
         do throws(ClusterError) {
-            let body: ArraySlice<UInt8> = try await self.answer(method, request, on: channel)
+            let body: ArraySlice<UInt8> = try await self.answer(method, request, from: history, on: channel)
             let (part, rest): (ArraySlice<UInt8>, String?) = channel.with {
                 $0.parcels.send(body, now: SystemClock.now())
             }
             var response = PeerResponse()
             (response.http.body, response.http.headers) = (Data(part), rest.map { [PeerHeader("Rest", $0)] } ?? [])
+            if method == .hello, history != nil { response.http.headers = PeerHistory(of: channel.ports).headers }
             return response
         } catch {
             return Self.response(to: error)
         }
     }
 
-    private func answer(_ method: PeerMethod, _ request: PeerHTTPRequest, on channel: Channel)
+    private func answer(
+        _ method: PeerMethod, _ request: PeerHTTPRequest, from history: PeerHistory?, on channel: Channel
+    )
         async throws(ClusterError) -> ArraySlice<UInt8>
     {
         if method == .pull || method == .push {
@@ -85,7 +95,7 @@ public struct PeerDoor: LinkHandler {
                 throw PeeringRecord.wrongToken
             }
             let facts: PeerFacts? = LinkJSON.value(request.body)
-            if !request.body.isEmpty { await channel.learn(facts) }
+            if !request.body.isEmpty { await channel.learn(facts, from: history) }
             return LinkJSON.bytes(channel.ports.facts(for: channel.record, in: registry))[...]
         case .pull: return try await channel.exports(since: request.target)[...]
         case .rest:
@@ -121,13 +131,23 @@ public struct PeerDoor: LinkHandler {
             let record: PeeringRecord? = records.first {
                 $0.id == request.target && $0.link?.cluster == peer.cluster && !$0.isEnded
             }
+            let history: PeerHistory? = PeerHistory(in: request.headers)
+            let own: PeerHistory? = history == nil ? nil : PeerHistory(of: self.peerings.ports)
             switch method {
             case .establish: return PeerResponse(linkMessage: try await self.admit(request, from: peer, among: records))
             case .exists:
-                return PeerResponse(linkMessage: !registry.hasDeleted(peering: request.target, with: peer.cluster))
+                let exists: Bool = !registry.hasDeleted(peering: request.target, with: peer.cluster)
+                if own == nil { return PeerResponse(linkMessage: exists) }
+                return PeerResponse(linkMessage: DeletionResponse(exists: exists, history: own))
             case .end:
-                guard let record, record.link?.admits(peer) == true else {
-                    return PeerResponse(linkMessage: NoContent())
+                let done: PeerResponse = .init(linkMessage: DeletionResponse(exists: nil, history: own))
+                guard let record, record.link?.admits(peer) == true else { return done }
+                if let history {
+                    let isObeyed: Bool =
+                        self.channel(of: peer)?.obeysDeletion(by: history)
+                        ?? LinkHome(record.home, at: SystemClock.now())
+                        .isFinal(history.far, servers: history.servers, at: SystemClock.now())
+                    guard isObeyed else { throw Self.copyRefused }
                 }
                 let deleted: String = .init(decoding: request.body.prefix(64), as: UTF8.self)
                 try await self.change(record.name, "end") { stored, _ in
@@ -135,7 +155,7 @@ public struct PeerDoor: LinkHandler {
                     guard deleted.isEmpty || stored?.peerID == deleted else { return }
                     if stored?.id == record.id, stored?.link?.admits(peer) == true { stored?.end() }
                 }
-                return PeerResponse(linkMessage: NoContent())
+                return done
             case .hello, .pull, .rest, .part, .push, .relay: throw .refused(.denied, "this request needs a peering")
             }
         } catch {

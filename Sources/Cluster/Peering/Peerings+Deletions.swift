@@ -50,7 +50,11 @@ extension Peerings {
 
     private func tell(_ deletion: PeeringDeletion) async throws(ClusterError) {
         let request: PeerRequest = PeerMethod.end.request(deletion.peer.id, body: Array(deletion.id.utf8))
-        let _: NoContent = try await self.visit(deletion.peer, as: deletion.name, request)
+        let response: DeletionResponse = try await self.visit(
+            deletion.peer, as: deletion.name, PeerHistory(of: self.ports).attached(to: request))
+        if let known = deletion.founding, known != 0, let history = response.history, history.far.founding != known {
+            throw .refused(.unavailable, "the peer has new servers, which have not restored its backup yet")
+        }
         _ = try await DocumentStore(self.ports).delete(PeeringDeletion.kind, deletion.id)
     }
 }

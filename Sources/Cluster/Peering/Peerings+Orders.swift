@@ -51,8 +51,15 @@ extension Peerings {
     {
         try self.check(name)
         let token = try PeeringToken(text: text.exposed)
+        let before: Registry = try await self.ports.view(.default, timeout: .seconds(10)).registry
         guard token.facts.link.cluster != self.ports.clusterID else {
-            throw .refused(.invalid, "cannot create a peering within the same cluster: use the token at the other one")
+            let isOwn: Bool = before.peeringRecords.contains { $0.id == token.facts.link.id }
+            throw .refused(
+                .invalid,
+                isOwn
+                    ? "cannot create a peering within the same cluster: use the token at the other one"
+                    : "both clusters have the same cluster key: set up one of them anew, with its own key from serai cluster init"
+            )
         }
         func established(_ facts: PeerFacts, in registry: Registry) throws(ClusterError) -> PeeringRecord {
             let stored: PeeringRecord? = registry.peeringRecords.first { $0.name == name && !$0.isClosed }
@@ -62,7 +69,6 @@ extension Peerings {
             if !meta.isEmpty { record.meta = meta }
             return record
         }
-        let before: Registry = try await self.ports.view(.default, timeout: .seconds(10)).registry
         let own: PeerFacts = self.ports.facts(for: try established(token.facts, in: before), in: before)
         let request: PeerRequest = PeerMethod.establish.request(
             body: LinkJSON.bytes(PeeringToken(secret: token.secret, facts: own)))
@@ -82,8 +88,13 @@ extension Peerings {
 
     public func resume(_ name: String, _ store: DocumentStore) async throws(ClusterError) {
         try self.check(name)
-        try await self.change(name, store) { stored, _ throws(ClusterError) in
-            guard stored != nil else { throw .refused(.notFound, "no such peering: serai peering list shows them") }
+        try await self.change(name, store) { stored, registry throws(ClusterError) in
+            guard let record = stored else {
+                throw .refused(.notFound, "no such peering: serai peering list shows them")
+            }
+            if record.isClosed, registry.deletion(ofPeering: record.id) != nil {
+                throw .refused(.conflict, "\(PeeringRecord.repair): the peering was deleted after the backup")
+            }
             try stored?.resume()
         }
     }

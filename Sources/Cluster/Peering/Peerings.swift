@@ -182,6 +182,9 @@ public final class Peerings: PeeringAPI {
                     record.isEnded
                     ? "the peer has deleted the peering: delete it here, too, or use a new token"
                     : "only a restored backup had this peering: serai peering resume -name \(record.name) opens it"
+                if registry.deletion(ofPeering: record.id) != nil {
+                    status.problem = "the peering was deleted after the backup: delete it again, or use a new token"
+                }
             } else if let channel = channels[record.name] {
                 let rows: Imports.Rows? = channel.imports.rows
                 (status.state, status.problem) = (channel.state, channel.problem)
@@ -218,6 +221,10 @@ extension Channel {
     fileprivate var standingProblem: String? {
         let known: State = self.with { $0 }
         if let unstored = known.unstored, SystemClock.now().since(unstored.at) < .seconds(10) { return unstored.reason }
+        if known.record.followsCopy {
+            return "the peer is a restored copy, and this side returns to the original when that responds. "
+                + "If the original is lost, run serai operator raft take-over at the peer"
+        }
         return known.record.isEnabled ? nil : "no mesh calls cross, because the leader has peering.enabled = false"
     }
 

@@ -10,7 +10,6 @@ import Units
 /// | `generation` | the newest one that this node has heard of |
 /// | `raft/generation` | that of the log |
 /// | `raft/generation.next` | that of a recovery which is under way |
-/// | `raft/served` | the `ServedTimes` of the log's cluster |
 public struct GenerationFiles: Sendable {
     public enum File: String, Sendable {
         case newest = "generation"
@@ -69,26 +68,6 @@ public struct GenerationFiles: Sendable {
         guard try self.fileSystem.size(self.path(file)) != nil else { return }
         try self.fileSystem.remove(self.path(file))
         try self.fileSystem.syncDirectory(self.folder(file))
-    }
-
-    private var servedPath: String { "\(self.directory)/raft/served" }
-
-    /// Empty if the file is missing or damaged. The other servers tell the times again.
-    public func readServed() throws(StorageError) -> ServedTimes {
-        guard try self.fileSystem.size(self.servedPath) != nil else { return ServedTimes() }
-        let bytes: [UInt8] = try self.fileSystem.read(self.servedPath, at: 0, count: 32 + 16 * ServedTimes.periodsMax)
-        guard bytes.starts(with: Self.checksum(Array(bytes.dropFirst(32)))) else { return ServedTimes() }
-        return ServedTimes(
-            bounds: stride(from: 32, to: bytes.count - 7, by: 8).map { start in
-                bytes[start..<start + 8].reduce(0) { $0 << 8 | UInt64($1) }
-            })
-    }
-
-    /// Overwrites one sector, without a sync. So it costs an idle server little, and works on a full disk.
-    public func write(_ served: ServedTimes) throws(StorageError) {
-        var body: [UInt8] = served.bounds.flatMap { withUnsafeBytes(of: $0.bigEndian) { Array($0) } }
-        body += repeatElement(0, count: 16 * ServedTimes.periodsMax - body.count)
-        try self.fileSystem.write(self.servedPath, at: 0, Self.checksum(body) + body)
     }
 
     private static func checksum(_ body: [UInt8]) -> [UInt8] {

@@ -87,16 +87,12 @@ public struct RecoveryStep: Sendable {
         }
         let me = configuration.member(identity.nodeID) ?? Member(id: identity.nodeID, name: identity.name)
         let known = try [.log, .newest].compactMap { try self.files.read($0, of: identity.clusterID) }
-        var former: [Member] = []
-        for member in configuration.allMembers + known.flatMap({ [$0.survivor] + $0.former })
-        where member.id != me.id && !former.contains(where: { $0.id == member.id }) {
-            former.append(member)
-        }
+        let former: [Member] = configuration.allMembers + known.flatMap { [$0.survivor] + $0.lost }
         let highest = ([log.lastIndex, held.lastIndex] + known.map(\.index)).max() ?? .zero
         let index = LogIndex(highest.rawValue + Self.indexGap)
-        let generation = try Generation(
-            signedWith: credentials, address: me.address, time: max(now, (known.map(\.time).max() ?? 0) + 1),
-            index: index, former: former, invited: invited)
+        let generation = Generation(
+            madeBy: identity, address: me.address, now: now, known: known, index: index, former: former,
+            invited: invited)
 
         let term = max(held.term, found.restored.hardState.term).next
         var registry = try held.applyingAll(for: me.id)

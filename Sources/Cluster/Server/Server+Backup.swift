@@ -162,14 +162,13 @@ extension Server {
         self.noticeRestore()
         var commit: LogRestoreCommit = .init()
         commit.indexFloor = restored.indexFloor
-        commit.awaitsAgents = restored.origin.map(self.takesPlace) ?? false
+        commit.awaitsAgents = restored.isIntoNewServers
         commit.id = try await self.replicate(&restored)
         try await self.finishRestore(commit, saving: save)
         self.logger.notice("a backup was restored", metadata: ["bytes": "\(bytes)"])
         _ = try await self.view(.consistent, timeout: .seconds(10))
         self.noticeRestore()
         await self.agentService.nameHistory()
-        if let origin = restored.origin { try await self.succeed(origin) }
     }
 
     private func indexFloor(for state: EncodedState) async throws(ClusterError) -> UInt64 {
@@ -188,17 +187,18 @@ extension Server {
         var index: UInt64
         var indexFloor: UInt64
         var founding: HistoryID?
-        var origin: BackupOrigin?
+        var isIntoNewServers: Bool
     }
 
     private func encode(_ made: (state: Registry, indexFloor: UInt64)) async throws(ClusterError) -> EncodedState {
         try Self.demandKnownLevel(of: made.state)
         let encoded = try? await self.files.run {
-            let state: Registry = made.state.withImportRecord
+            var state: Registry = made.state.withImportRecord
+            let isIntoNewServers: Bool = self.noteOriginal(in: &state)
             var encoded = EncodedState(
                 hash: state.hashes.restorable, index: state.shownIndex, indexFloor: made.indexFloor,
                 founding: state.founding(ofCluster: self.clusterID),
-                origin: BackupOrigin(made.state, cluster: self.clusterID))
+                isIntoNewServers: isIntoNewServers)
             state.encodeRows(.restorable, pieceBytes: Self.restorePieceBytes) { bytes in
                 for start in stride(from: 0, to: bytes.count, by: 2 * Self.restorePieceBytes) {
                     encoded.pieces.append(Array(bytes[start...].prefix(2 * Self.restorePieceBytes)))

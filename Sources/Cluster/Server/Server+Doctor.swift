@@ -61,7 +61,7 @@ extension Server {
         guard let successor = self.generations.successor else {
             return self.clusters.serverApart?.isLed == true ? self.findingOfServerApart : nil
         }
-        if successor.survivor.id == self.nodeID, !successor.isRestore {
+        if successor.survivor.id == self.nodeID, successor.isRecovery {
             return Finding(
                 "node-refused", .critical, subjects: [self.identity.nodeName],
                 summary: "The disk of this server is from before its own recovery.",
@@ -71,13 +71,13 @@ extension Server {
                 command: Shell.line(
                     "sudo systemctl stop serai && sudo rm -f \(path: self.settings.dataDirectory + "/generation")"))
         }
-        guard successor.isRestore else { return nil }
+        if successor.isRecovery { return nil }
         return Finding(
             "node-refused", .critical, subjects: [self.identity.nodeName],
-            summary: "Other servers have replaced this one, because "
-                + (successor.isTakeOver ? "an operator has chosen their cluster." : "a backup was restored into them."),
+            summary: "Other servers have replaced this one, by \(successor).",
             remedy:
-                "Switch it off. Or run the command here, and it joins them as a new server. It then needs a name that none of them has.",
+                "Switch it off. Or run the command here, and it joins them as a new server. It then needs a name that none of them has. "
+                + "To keep this cluster after all, run serai operator raft take-over here.",
             command: Words.rejoin(in: self.settings.dataDirectory))
     }
 

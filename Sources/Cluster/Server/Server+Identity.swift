@@ -5,6 +5,7 @@ import Diagnosis
 import NodeParts
 import Protocol
 import Raft
+import RaftRecovery
 import Registry
 import Replica
 import Storage
@@ -35,16 +36,21 @@ extension Server {
     private static func cluster(
         _ id: String, in datacenter: String, _ loop: ReplicaLoop, _ generations: GenerationGate
     ) -> PeerCluster {
-        let (state, isLed): (SharedRegistry, Bool) = loop.published.withLock {
-            ($0.state, $0.isReady && $0.leaderStanding.isLed)
+        let (state, isLed, members): (SharedRegistry, Bool, [Member]) = loop.published.withLock {
+            ($0.state, $0.isReady && $0.leaderStanding.isLed, $0.configuration.allMembers)
         }
+        let own: Generation? = generations.own
         var cluster = PeerCluster()
+        cluster.members = members.map { PeerMember(Member(id: $0.id)) }
+        cluster.lost = own?.lost.map(\.id.rawValue) ?? []
+        cluster.original = state.registry.originalServers(besides: members, own).map(\.id.rawValue)
         (cluster.datacenter, cluster.isLed, cluster.isEmpty) = (datacenter, isLed, state.registry.holdsNoData)
         (cluster.isUnrestored, cluster.isAccepted) = (state.registry.restoreIndex == 0, state.registry.isAccepted)
         cluster.founding = state.registry.founding(ofCluster: id)?.rawValue ?? 0
         guard let history = state.registry.history(ofCluster: id) else { return cluster }
         // The log's time stands still during the outage before a recovery.
-        let began: UInt64 = max(state.registry.historyBegan(ofCluster: id), generations.own?.time ?? 0)
+        let began: UInt64 = max(
+            state.registry.historyBegan(ofCluster: id), own?.isRecovery == true ? own?.time ?? 0 : 0)
         (cluster.history, cluster.ageNs) = (history.rawValue, max(SystemClock.wallTime(), began) - began)
         return cluster
     }
@@ -53,7 +59,8 @@ extension Server {
     public var identityRemarks: Remarks {
         let notes: [String] =
             self.clusters.isDrill
-            ? ["This cluster is a drill. It makes no scheduled backups, and talks to no other datacenter or peer."] : []
+            ? ["This cluster is a drill. It makes no scheduled backups, and talks to no other datacenter or peer."]
+            : self.adviceAfterRestore.map { [$0] } ?? []
         let peers: [RemotePeer] = self.life.withLock { $0.listener }?.peers.map(\.remote) ?? []
         var datacenters: [String: String] = [self.identity.nodeName: self.settings.datacenter]
         for peer in peers where !peer.datacenter.isEmpty { datacenters[peer.identity.name] = peer.datacenter }

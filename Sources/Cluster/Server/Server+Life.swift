@@ -78,12 +78,9 @@ extension Server {
                 },
                 clusterLevel: { loop.published.withLock { $0.registry.featureLevel } })
             let peers = PeerDirectory()
-            let cluster = files.credentials.identity.clusterID
             let generations = GenerationGate(
                 own: files.log.isEmpty ? nil : files.generations.own, newest: files.generations.newest,
-                follows: files.log.isEmpty, served: files.served,
-                historyBegan: { loop.published.withLock { $0.registry.historyBegan(ofCluster: cluster) } },
-                wallTime: SystemClock.wallTime)
+                follows: files.log.isEmpty)
             let clusters: ClusterGate = Self.clusterGate(files, settings, loop, generations)
             let identities = IdentityGuard(
                 host: settings.advertiseAddress, advice: settings.findingAsCopy.logLine,

@@ -3,6 +3,7 @@ import ClusterAPI
 import Logging
 import NIOPosix
 import NodeParts
+import Protocol
 import Raft
 import RaftRecovery
 import Registry
@@ -10,128 +11,168 @@ import Synchronization
 import Transport
 import Units
 
-/// The nodes of the cluster that has made a backup.
-struct BackupOrigin: Sendable {
-    let servers: [Member]
-    let agents: [NodeID]
-
-    /// Nil for the backup of a cluster with another key, whose nodes can't meet those of this one.
-    init?(_ state: Registry, cluster: String) {
-        guard state.history(ofCluster: cluster) != nil else { return nil }
-        self.servers = state.instances(ofService: "consul").value.compactMap { instance in
-            let host: String =
-                instance.node.address.contains(":") ? "[\(instance.node.address)]" : instance.node.address
-            return NodeID(uuid: instance.node.id).map {
-                Member(id: $0, name: instance.node.name, address: "\(host):\(instance.service.port)")
-            }
-        }
-        self.agents = state.passingClientAgents.shuffled().prefix(Generation.formerMax)
-            .compactMap { state.node(named: $0).value.flatMap { NodeID(uuid: $0.id) } }
-    }
-}
-
-// A restore into new servers begins a generation, so that the old servers stop if they return. So does a take-over.
+// A restore into new servers makes a copy, and stops nobody. Only a take-over declares other servers lost.
 extension Server {
-    func succeed(_ origin: BackupOrigin) async throws(ClusterError) {
-        do { try await self.beginGeneration(after: origin) } catch {
-            throw .refused(
-                .failed,
-                "the backup was restored, but its servers would not stop if they return: \(error). Restore it again")
+    /// Stores the servers of a backup in its state, if these servers are to take their place.
+    /// - Returns: false for a drill, for the backup's own servers, and for a backup with another cluster's key.
+    func noteOriginal(in state: inout Registry) -> Bool {
+        let servers: [Member] = state.instances(ofService: "consul").value.compactMap { instance in
+            let host: String = instance.node.address
+            let address: String = "\(host.contains(":") ? "[\(host)]" : host):\(instance.service.port)"
+            return NodeID(uuid: instance.node.id).map { Member(id: $0, name: instance.node.name, address: address) }
         }
+        guard state.history(ofCluster: self.clusterID) != nil, !self.clusters.isDrill,
+            !servers.contains(where: { self.currentConfiguration.contains($0.id) })
+        else { return false }
+        state.storeOriginal(servers)
+        return true
     }
 
-    /// True if these are new servers for the backup's cluster.
-    func takesPlace(of origin: BackupOrigin) -> Bool {
-        !self.clusters.isDrill && !origin.servers.contains { self.currentConfiguration.contains($0.id) }
+    /// The servers that this cluster is a copy of, as long as no operator has declared them lost.
+    var originalServers: [Member] {
+        self.registry.originalServers(besides: self.currentConfiguration.allMembers, self.generations.own)
     }
 
-    private func beginGeneration(after origin: BackupOrigin) async throws {
-        guard self.takesPlace(of: origin),
-            !origin.servers.allSatisfy({ self.generations.own?.replaces($0.id) == true })
-        else { return }
-        self.life.withLock { $0.backupServers = origin.servers }
-        let theirs = GenerationGate()
-        if try await self.stillRuns(origin, theirs) {
-            return self.logger.warning(
-                "the servers of the backup still run, and stay a second cluster with the same key: serai doctor says what to do"
-            )
-        }
+    var takeOverCommand: String {
+        Shell.line("serai operator raft take-over -data-dir \(path: self.settings.dataDirectory)")
+    }
+
+    /// Nil unless this cluster is a copy.
+    var adviceAfterRestore: String? {
+        let names: [String] = self.originalServers.map(\.name).sorted()
+        if names.isEmpty { return nil }
+        return "This cluster is a restored copy. Agents, links and peers go back to \(names.joined(separator: ", ")) "
+            + "if those return. If they are lost for good, say so with serai operator raft take-over on a server here."
+    }
+
+    /// What the operator of a restore does next. Nil if there is nothing to decide.
+    public func stepAfterRestore() async -> String? {
+        let original: [Member] = self.originalServers
+        if original.isEmpty { return nil }
+        let names: String = original.map(\.name).sorted().joined(separator: ", ")
         let members: [Member] = self.currentConfiguration.allMembers
-        guard members.allSatisfy({ $0.id == self.nodeID || self.peers.featureLevel(of: $0.id) != nil }) else {
-            return self.logger.warning(
-                "keep the servers of the backup off: nothing would stop them, because a new server is missing"
-            )
+        let addresses: Set<String> = Set(original.map(\.address)).subtracting(members.map(\.address))
+        let survey: Survey = (try? await self.surveyUnnoticed(addresses)) ?? Survey()
+        let running: [Survivor] = survey.servers.filter { old in !members.contains { $0.id.rawValue == old.id } }
+        if running.contains(where: { $0.leader != 0 })
+            || 2 * (running.count + survey.refusing.count - survey.outdated.count) > original.count
+        {
+            let text: String = "the servers of the backup still run, so this cluster is a copy of theirs"
+            self.logger.warning("\(text): serai doctor says what to do")
+            return "Warning: \(text). If this is a test, set drill = true on its nodes."
         }
-        try await self.beginGeneration(
-            of: members, replacing: origin.servers, after: theirs.newest?.time ?? 0, agents: origin.agents)
-        self.logger.notice(
-            "these servers replace those of the backup, which stop when they meet a node of this cluster, unless they have kept serving"
-        )
+        return """
+            The backup's servers are silent: \(names). Agents, links and peers go back to them if they return.
+            If they are lost for good, and this is no test, run this on \(self.identity.nodeName):
+              \(self.takeOverCommand) -confirm
+            """
     }
 
-    private func beginGeneration(
-        of heirs: [Member], replacing former: [Member], after time: UInt64, agents: [NodeID] = [],
-        isTakeOver: Bool = false
-    ) async throws {
-        let own: Generation? = self.generations.own
-        let latest: UInt64 = max(time, own?.time ?? 0, self.generations.rival?.time ?? 0)
-        let generation = try Generation(
-            signedWith: self.security.credentials, address: self.settings.address,
-            time: max(SystemClock.wallTime(), latest + 1), index: .zero, former: former, invited: [],
-            restore: Generation.Restore(heirs: heirs.map(\.id), base: own, agents: agents, isTakeOver: isTakeOver))
-        try await self.files.run { try self.generationFiles.write(generation, to: .log) }
-        self.generations.learn(generation, as: self.nodeID)
-    }
-
-    /// Answers `raft take-over`.
+    /// Answers `raft take-over`. On a server that has stopped, it takes the decision back that has stopped it.
     /// - Parameter isConfirmed: false to name the servers of the other clusters, and change nothing.
     func takeOver(isConfirmed: Bool) async throws -> OperatorAnswer {
         if self.clusters.isDrill { return .failed("nothing was changed: this server is part of a drill") }
-        guard (try? await self.view(.consistent, timeout: .seconds(5))) != nil else {
-            return .failed("nothing was changed: this server has no leader. Use a server of the cluster that you keep")
+        let sides: Sides
+        do throws(Obstacle) {
+            if let successor = self.generations.successor {
+                sides = try await self.sides(stoppedBy: successor)
+            } else {
+                sides = try await self.sidesWithLeader()
+            }
+        } catch {
+            return .failed("nothing was changed: \(error.text)")
         }
-        try await self.greetOtherClusters(searching: true)
+        let addresses: Set<String> = Set(sides.lost.map(\.address)).subtracting(sides.heirs.map(\.address))
+        var stopped: [String] = []
+        if isConfirmed {
+            let (own, heirs): (Generation?, [NodeID]) = (self.generations.own, sides.heirs.map(\.id))
+            let generation = Generation(
+                madeBy: self.security.credentials.identity, address: self.settings.address, now: SystemClock.wallTime(),
+                known: sides.known + [own].compactMap { $0 }, former: sides.lost + (own?.lost ?? []), heirs: heirs,
+                base: own)
+            try await self.files.run { try self.generationFiles.write(generation, to: .log) }
+            self.logger.notice(
+                "an operator has chosen this cluster",
+                metadata: ["stopping": "\(sides.lost.map(\.name).joined(separator: ","))"])
+            // A server that has stopped restarts as soon as it learns of this, so the others are told first.
+            let gate: GenerationGate = .init(own: generation, follows: false)
+            if self.generations.successor == nil { self.generations.learn(generation, as: self.nodeID, members: heirs) }
+            stopped = try await self.surveyUnnoticed(addresses, gate).outdated
+        }
+        return .takeOver(
+            sides.heirs.map { TakenServer($0, .kept) }
+                + sides.lost.map { TakenServer($0, stopped.contains($0.address) ? .stopped : .toStop) })
+    }
+
+    /// Call it after the response to a confirmed take-over. A server that had stopped restarts then.
+    func obeyOwnTakeOver() async throws {
+        let stored: Generation? = try await self.files.run { try self.generationFiles.read(.log, of: self.clusterID) }
+        if let stored { self.generations.learn(stored, as: self.nodeID, members: []) }
+    }
+
+    private struct Sides {
+        var heirs: [Member]
+        var lost: [Member]
+        /// The generations of the lost servers.
+        var known: [Generation]
+    }
+
+    private struct Obstacle: Error {
+        let text: String
+    }
+
+    private func sidesWithLeader() async throws(Obstacle) -> Sides {
+        guard (try? await self.view(.consistent, timeout: .seconds(5))) != nil else {
+            throw Obstacle(text: "this server has no leader. Use a server of the cluster that you keep")
+        }
+        try? await self.greetOtherClusters(searching: true)
         if self.clusters.isEmptyBesideData {
-            return .failed(
-                "nothing was changed: this cluster is empty, and the other one has data. Run the command on a server there. "
+            throw Obstacle(
+                text: "this cluster is empty, and the other one has data. Run the command on a server there. "
                     + "To keep this cluster, restore a backup or write a key first")
         }
-        let (second, members) = (self.clusters.secondClusters, self.currentConfiguration.allMembers)
+        let second: [ClusterGate.SecondCluster] = self.clusters.secondClusters
         // After a recovery, the other side still lists this side's server, or the other way round.
-        let heirs: [Member] = members.filter { member in
+        let heirs: [Member] = self.currentConfiguration.allMembers.filter { member in
             member.id == self.nodeID || self.isConnected(to: member.id)
                 || !second.contains { $0.servers.contains { $0.id == member.id } }
         }
-        // The servers of a restored backup may be switched off by now. The decision holds if they return.
-        let restored: [Member] = self.life.withLock { $0.backupServers }
-        let silent: [Member] = restored.isEmpty ? self.generations.own?.replaced ?? [] : restored
-        let others: [Member] = (second.isEmpty ? silent : second.flatMap(\.servers))
-            .filter { other in !heirs.contains { $0.id == other.id } }
-        if others.isEmpty { return .failed("nothing was changed: this server reaches no second cluster with a leader") }
-        if isConfirmed {
-            try await self.beginGeneration(
-                of: heirs, replacing: others, after: second.map(\.generationTime).max() ?? 0, isTakeOver: true)
-            self.logger.notice(
-                "an operator has chosen this cluster",
-                metadata: ["stopping": "\(others.map(\.name).joined(separator: ","))"])
+        var named: Set<NodeID> = Set(heirs.map(\.id))
+        let lost: [Member] = (second.flatMap(\.servers) + self.originalServers).filter { named.insert($0.id).inserted }
+        if lost.isEmpty {
+            throw Obstacle(text: "this cluster is no restored copy, and reaches no second cluster with a leader")
         }
-        let stopped: [String] = isConfirmed ? await Survey(of: others.map(\.address), through: self.pool).outdated : []
-        PeerSearch(self).close(Set(others.map(\.address)))
-        return .takeOver(
-            heirs.map { TakenServer($0, .kept) }
-                + others.map { TakenServer($0, stopped.contains($0.address) ? .stopped : .toStop) })
+        return Sides(heirs: heirs, lost: lost, known: second.compactMap(\.generation))
     }
 
-    /// Asks those of the servers whose address no member has.
-    func survey(replaced servers: [Member], _ gate: GenerationGate = GenerationGate()) async throws -> Survey {
-        let members: [Member] = self.currentConfiguration.allMembers
-        let addresses: Set<String> = Set(servers.map(\.address)).subtracting(members.map(\.address))
-        var survey: Survey = try await self.surveyUnnoticed(addresses, gate)
-        survey.servers.removeAll { members.map(\.id.rawValue).contains($0.id) }
-        return survey
+    /// Without a quorum of the stopped servers, no cluster would be left.
+    private func sides(stoppedBy successor: Generation) async throws(Obstacle) -> Sides {
+        let (members, maker): ([Member], Member) = (self.clusters.members, successor.survivor)
+        let heirs: [Member] = members.filter { $0.id != maker.id && !successor.heirs.contains($0.id) }
+        let others: Set<String> = Set(heirs.filter { $0.id != self.nodeID }.map(\.address))
+        let stopped: Int = 1 + ((try? await self.surveyUnnoticed(others))?.outdated.count ?? 0)
+        guard heirs.contains(where: { $0.id == self.nodeID }), 2 * stopped > members.count else {
+            throw Obstacle(
+                text:
+                    "only \(stopped) of this cluster's \(members.count) servers respond with their old data, which is "
+                    + "no quorum. Start the others, and try again")
+        }
+        if self.cluster.isEmpty, self.cluster.history != 0 {
+            throw Obstacle(text: "this cluster is empty, so it can't take the place of one with data")
+        }
+        // The other cluster may have further servers and decisions by now.
+        let gate: GenerationGate = .init(newest: successor)
+        let answer: Survivor? = (try? await self.surveyUnnoticed([maker.address], gate))?.servers.first
+        let running: [Member] = (answer?.members ?? []).map {
+            Member(id: NodeID($0.id), name: $0.name, address: $0.address)
+        }
+        var named: Set<NodeID> = Set(heirs.map(\.id))
+        return Sides(
+            heirs: heirs, lost: (running + [maker]).filter { named.insert($0.id).inserted },
+            known: [successor, gate.newest ?? successor])
     }
 
-    /// Uses connections of its own, so that neither side stops for a generation or as a copy.
+    /// Uses connections of its own, so that neither side stops as a copy, or for another generation than that of `gate`.
     /// - Parameter clusters: this server's, to let a second cluster know of this one.
     func surveyUnnoticed(
         _ addresses: Set<String>, _ gate: GenerationGate = GenerationGate(), as clusters: ClusterGate? = nil
@@ -143,12 +184,5 @@ extension Server {
             group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
         defer { pool.shutdown() }
         return await Survey(of: Array(addresses), through: pool)
-    }
-
-    /// True if the restore is only an exercise.
-    private func stillRuns(_ origin: BackupOrigin, _ gate: GenerationGate) async throws -> Bool {
-        let survey: Survey = try await self.survey(replaced: origin.servers, gate)
-        return survey.servers.contains { $0.leader != 0 }
-            || 2 * (survey.servers.count + survey.refusing.count - survey.outdated.count) > origin.servers.count
     }
 }

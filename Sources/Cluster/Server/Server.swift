@@ -93,10 +93,6 @@ public final class Server: Sendable {
         /// Runs at the stop, when the log is closed.
         var lastStep: (@Sendable () -> Void)?
         var returned: [Member] = []
-        /// The servers of a restored backup that lead a second cluster.
-        var secondCluster: [Member] = []
-        /// The servers that have made the last restored backup.
-        var backupServers: [Member] = []
         /// The addresses that this server has tried while its log was empty, also those from a cloud provider.
         var firstAddresses: [String] = []
         /// The servers that lead a second cluster at their former addresses.

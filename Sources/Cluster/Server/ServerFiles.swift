@@ -86,7 +86,6 @@ struct ServerFiles: Sendable {
     var unsaved: CertificatesError?
     /// The generation of the log, and the newest generation that this server has heard of.
     var generations: (own: Generation?, newest: Generation?)
-    var served = ServedTimes()
     /// The terms of the join token, until the cluster has recorded them.
     var terms: JoinTerms?
     var unappliedShutOuts: Ledger?
@@ -125,7 +124,6 @@ struct ServerFiles: Sendable {
         var files = try Self.certified(log, newest, identity, settings, logger)
         do throws(StorageError) {
             files.generations = try files.storedGenerations(in: settings.dataDirectory, logger)
-            files.served = try GenerationFiles(in: settings.dataDirectory).readServed()
         } catch {
             throw .storage("\(error)")
         }

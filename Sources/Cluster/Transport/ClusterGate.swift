@@ -14,8 +14,7 @@ public final class ClusterGate: Sendable {
         /// True if both come from one founding, so that one is a restored or recovered copy of the other.
         public let isRelated: Bool
         public let isOlder: Bool
-        /// When its generation began; 0 if that is unknown.
-        public let generationTime: UInt64
+        public let generation: Generation?
         let isEmpty: Bool
         let seen: NIODeadline
     }
@@ -67,12 +66,9 @@ public final class ClusterGate: Sendable {
         hello.cluster.members = Array(cluster.members.prefix(Self.membersMax))
     }
 
-    func isMember(_ id: NodeID) -> Bool { self.cluster()?.lists(id) == true }
-
-    /// True if this cluster holds data, and the peer's was founded apart from it.
-    func isUnrelated(to hello: PeerHello) -> Bool {
-        guard let own = self.cluster(), !own.isEmpty, own.founding != 0 else { return false }
-        return hello.cluster.founding != 0 && hello.cluster.founding != own.founding
+    /// This server and the others of its configuration, also if it has stopped for another generation.
+    public var members: [Member] {
+        (self.cluster()?.members ?? []).map { Member(id: NodeID($0.id), name: $0.name, address: $0.address) }
     }
 
     /// This comes before all other checks, so that nothing in the greeting of a drill has an effect.
@@ -130,7 +126,7 @@ public final class ClusterGate: Sendable {
             sighted[history] = SecondCluster(
                 servers: Self.servers(in: hello), isRelated: hello.cluster.founding == own.founding,
                 isOlder: hello.cluster.ageNs > own.ageNs,
-                generationTime: max(Generation(hello.generation)?.time ?? 0, sighted[history]?.generationTime ?? 0),
+                generation: Generation(hello.generation) ?? sighted[history]?.generation,
                 isEmpty: hello.cluster.isEmpty, seen: .now())
         }
     }

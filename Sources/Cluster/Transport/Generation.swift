@@ -2,70 +2,57 @@ import Certificates
 import FoundationEssentials
 import Protocol
 import Raft
+import Succession
 import SwiftProtobuf
 import Units
 
-/// The servers that descend from one `raft recover`, `raft take-over`, or restore into new servers. Other clusters have no generation.
+/// The record of a `Decision`. Its servers are those that descend from one `raft recover` or `raft take-over`.
 ///
-/// A recovery keeps the cluster's key, so certificates can't tell the lost servers from the present ones. Generations can, and
-/// the latest one wins over servers that were down when it began.
-public struct Generation: Sendable, Hashable, Comparable, CustomStringConvertible {
-    /// A restore or a take-over begins its generation while the new servers run.
-    public struct Restore: Sendable {
-        let heirs: [NodeID]
-        let base: Generation?
-        let agents: [NodeID]
-        let isTakeOver: Bool
-
-        /// - Parameters:
-        ///   - heirs: the new servers. Their logs go on, if they still have the generation `base`.
-        ///   - agents: some client agents of the backup.
-        public init(heirs: [NodeID], base: Generation?, agents: [NodeID], isTakeOver: Bool = false) {
-            (self.heirs, self.base, self.agents, self.isTakeOver) = (heirs, base, agents, isTakeOver)
-        }
-    }
-
-    /// Signed by the survivor.
+/// Both keep the cluster's key, so certificates can't tell the lost servers from the present ones. Generations can.
+public struct Generation: DecisionRecord, Hashable, CustomStringConvertible {
     let wire: PeerGeneration
     private let content: PeerGenerationContent
+
+    public let decision: Decision
 
     /// The number of former servers that a generation names.
     public static let formerMax = 32
 
     /// - Parameters:
-    ///   - credentials: those of the survivor.
-    ///   - time: nanoseconds since 1970. It must be later than that of each generation which the survivor knows.
+    ///   - identity: that of the survivor, on which the command runs.
+    ///   - now: nanoseconds since 1970.
+    ///   - known: the generations that the survivor knows.
+    ///   - heirs: for a take-over, the servers whose logs go on if they still have the generation `base`.
     public init(
-        signedWith credentials: NodeCredentials, address: String, time: UInt64, index: LogIndex, former: [Member],
-        invited: [NodeID], restore: Restore? = nil
-    ) throws(CertificatesError) {
-        let identity = credentials.identity
+        madeBy identity: NodeIdentity, address: String, now: UInt64, known: [Generation] = [],
+        index: LogIndex = .zero, former: [Member], invited: [NodeID] = [], heirs: [NodeID] = [], base: Generation? = nil
+    ) {
         var content = PeerGenerationContent()
         content.clusterID = identity.clusterID
-        content.timeNs = time
+        content.timeNs = max(now, (known.map(\.time).max() ?? 0) + 1)
+        content.known = [content.timeNs] + Decision.past(of: known.map(\.decision))
         content.index = index.rawValue
         content.survivor = RaftWire.encode(Member(id: identity.nodeID, name: identity.name, address: address))
-        content.former = former.prefix(Self.formerMax).map { RaftWire.encode($0) }
-        content.invited = invited.prefix(Self.formerMax).map(\.rawValue)
-        if let restore {
-            (content.heirs, content.baseTimeNs) = (restore.heirs.map(\.rawValue), restore.base?.time ?? 0)
-            (content.agents, content.isTakeOver) = (restore.agents.map(\.rawValue), restore.isTakeOver)
+        var named: Set<NodeID> = Set(heirs + [identity.nodeID])
+        content.former = former.filter { named.insert($0.id).inserted }.prefix(Self.formerMax).map {
+            RaftWire.encode($0)
         }
-        let bytes: [UInt8] = content.encoded() ?? []
+        content.invited = invited.prefix(Self.formerMax).map(\.rawValue)
+        (content.heirs, content.baseTimeNs, content.isTakeOver) = (
+            heirs.map(\.rawValue), base?.time ?? 0, !heirs.isEmpty
+        )
         var wire = PeerGeneration()
-        wire.content = .init(bytes)
-        wire.signature = .init(try credentials.signature(of: bytes))
-        wire.certificateDer = .init(credentials.certificateDER)
-        (self.wire, self.content) = (wire, content)
+        wire.content = .init(content.encoded() ?? [])
+        (self.wire, self.content, self.decision) = (wire, content, Decision(content))
     }
 
-    /// Nil if it is missing or malformed. Does not check the signature.
+    /// Nil if it is missing or malformed.
     init?(_ wire: PeerGeneration) {
         guard let content = try? PeerGenerationContent(serializedBytes: wire.content), content.timeNs > 0,
             content.timeNs <= Int64.max, content.former.count <= Self.formerMax,
             NodeIdentity.isValid(name: content.survivor.name)
         else { return nil }
-        (self.wire, self.content) = (wire, content)
+        (self.wire, self.content, self.decision) = (wire, content, Decision(content))
     }
 
     public init?(bytes: [UInt8]) {
@@ -76,42 +63,20 @@ public struct Generation: Sendable, Hashable, Comparable, CustomStringConvertibl
     public var bytes: [UInt8] { self.wire.encoded() ?? [] }
 
     public var clusterID: String { self.content.clusterID }
-    /// The time at which the generation began, in nanoseconds since 1970, by the survivor's clock.
+    /// Its id: about when it began, in nanoseconds since 1970, by the survivor's clock.
     public var time: UInt64 { self.content.timeNs }
     /// The index of the state with which it began.
     public var index: LogIndex { LogIndex(self.content.index) }
     public var survivor: Member { Self.member(self.content.survivor) }
-    /// The other servers from before a recovery, those of the last one first. Empty for a restore.
-    public var former: [Member] { self.isRestore ? [] : self.replaced }
-    /// Like `former`, but also the servers of a restored backup. A call would stop them, although the restore may be an exercise.
-    public var replaced: [Member] { self.content.former.map(Self.member) }
-    public var isRestore: Bool { !self.content.heirs.isEmpty }
-    public var isTakeOver: Bool { self.content.isTakeOver }
-    public var agentsOfBackup: [NodeID] { self.content.agents.map { NodeID($0) } }
-
-    /// True if this server's log goes on in this generation.
-    func continues(_ generation: Generation?, of id: NodeID) -> Bool {
-        self.content.heirs.contains(id.rawValue) && self.content.baseTimeNs == generation?.time ?? 0
-    }
+    /// The other servers from before it, those of the last one first.
+    public var former: [Member] { self.content.former.map(Self.member) }
+    /// The servers that it declares lost.
+    public var lost: [Member] { self.decision.lost.isEmpty ? [] : self.former }
+    public var heirs: [NodeID] { self.decision.heirs }
+    public var isRecovery: Bool { self.content.heirs.isEmpty }
 
     /// True for a server that answered during the recovery. It joins again by itself.
     public func invites(_ id: NodeID) -> Bool { self.content.invited.contains(id.rawValue) }
-
-    /// True if it names this server as one from before it. The survivor is one, too: its disk may be set back.
-    public func replaces(_ id: NodeID) -> Bool {
-        self.content.survivor.id == id.rawValue || self.content.former.contains { $0.id == id.rawValue }
-    }
-
-    /// True if this server must obey, even if it has kept serving.
-    func binds(_ id: NodeID) -> Bool {
-        self.invites(id) || self.content.heirs.contains(id.rawValue) || self.isTakeOver && self.replaces(id)
-    }
-
-    func isTrusted(by credentials: NodeCredentials) -> Bool {
-        credentials.trusts(
-            Array(self.wire.content), signature: Array(self.wire.signature),
-            certificateDER: Array(self.wire.certificateDer))
-    }
 
     private static func member(_ wire: PeerMember) -> Member {
         Member(id: NodeID(wire.id), name: wire.name, address: wire.address)
@@ -123,16 +88,20 @@ public struct Generation: Sendable, Hashable, Comparable, CustomStringConvertibl
 
     public func hash(into hasher: inout Hasher) { hasher.combine(self.time) }
 
-    public static func < (left: Generation, right: Generation) -> Bool {
-        (left.time, left.content.survivor.id) < (right.time, right.content.survivor.id)
-    }
-
     public var description: String {
         let time = CivilTime(secondsSince1970: Int(self.time / 1_000_000_000))
-        let kind: String = self.isTakeOver ? "take-over" : self.isRestore ? "restore" : "recovery"
+        let kind: String = self.isRecovery ? "recovery" : self.content.isTakeOver ? "take-over" : "restore"
         return "the \(kind) on \(self.content.survivor.name) at \(time.dateText)T\(time.clockText)Z"
     }
+}
 
-    /// Each generation is newer than none.
-    public func isNewer(than other: Generation?) -> Bool { other.map { $0 < self } ?? true }
+extension Decision {
+    fileprivate init(_ content: PeerGenerationContent) {
+        // 0.6.0 began a generation with each restore, which no operator had confirmed.
+        let isConfirmed: Bool = content.heirs.isEmpty || content.isTakeOver
+        self.init(
+            id: content.timeNs, maker: NodeID(content.survivor.id),
+            lost: isConfirmed ? content.former.map { NodeID($0.id) } : [], heirs: content.heirs.map { NodeID($0) },
+            base: content.baseTimeNs, earlier: content.known.isEmpty ? nil : Array(content.known.dropFirst()))
+    }
 }

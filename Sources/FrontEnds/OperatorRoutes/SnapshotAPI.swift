@@ -36,8 +36,8 @@ public protocol SnapshotAPI: Sendable {
     /// `stale` means this server's own state, without asking the leader.
     func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot
     /// Returns when this server uses the restored state. A damaged archive is refused with status 400.
-    /// - Returns: the path of a backup of the state from before, on this server.
-    func restore(_ archive: BodyStream) async throws(ClusterError) -> String
+    /// - Returns: the path of a backup of the state from before, on this server, and what the operator does next.
+    func restore(_ archive: BodyStream) async throws(ClusterError) -> (former: String, nextStep: String?)
     /// Nothing changes.
     func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup
 }
@@ -47,7 +47,9 @@ public struct NoSnapshots: SnapshotAPI {
 
     public var scheduled: BackupStatus { BackupStatus() }
     public func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot { throw .notAServer }
-    public func restore(_ archive: BodyStream) async throws(ClusterError) -> String { throw .notAServer }
+    public func restore(_ archive: BodyStream) async throws(ClusterError) -> (former: String, nextStep: String?) {
+        throw .notAServer
+    }
     public func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup {
         throw .notAServer
     }

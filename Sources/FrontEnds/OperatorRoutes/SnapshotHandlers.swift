@@ -33,16 +33,18 @@ struct SnapshotHandlers {
     func restore(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let authority = self.authority()
         let root = authority?.activeRoot
-        let former: String
+        let (former, nextStep): (String, String?)
         do throws(ClusterError) {
-            former = try await self.snapshot.restore(request.stream ?? BodyStream(whole: request.body))
+            (former, nextStep) = try await self.snapshot.restore(request.stream ?? BodyStream(whole: request.body))
         } catch {
             var refusal = APIError(error)
             // The rest of the archive was not read.
             refusal.closes = true
             throw refusal
         }
-        var response: APIResponse = await self.report(authority, root, api)
+        let text: String = [await self.report(authority, root, api), nextStep].compactMap { $0.map { $0 + "\n" } }
+            .joined()
+        var response: APIResponse = text.isEmpty ? .empty : .text(200, text)
         response.headers.append(
             ("X-Serai-Former-State", PercentEncoding.of("\(api.cluster.identity.nodeName):\(former)", keeping: ":/")))
         return response
@@ -96,19 +98,18 @@ struct SnapshotHandlers {
     /// Consul's response is empty, and its clients don't read it. An operator must know when the certificates of the
     /// services are no longer valid.
     private func report(_ authority: MeshAuthorityService?, _ before: String?, _ api: HTTPAPI) async
-        -> APIResponse
+        -> String?
     {
-        guard let authority else { return .empty }
+        guard let authority else { return nil }
         do throws(ClusterError) {
-            guard let root = try await authority.adoptRestoredState(after: before) else { return .empty }
+            guard let root = try await authority.adoptRestoredState(after: before) else { return nil }
             api.logger.warning("the mesh has a new CA because a backup was restored", metadata: ["root": "\(root)"])
-            return .text(
-                200,
+            return
                 "The mesh has a new CA. Services get new certificates within seconds. Until then they may refuse each other. "
-                    + "Replace your copies of the root certificate if they differ from it (serai connect ca roots).\n")
+                + "Replace your copies of the root certificate if they differ from it (serai connect ca roots)."
         } catch {
             api.logger.warning("the mesh's CA could not be checked", metadata: ["reason": "\(error)"])
-            return .text(200, "The backup is restored, but the mesh's CA could not be checked: \(error)\n")
+            return "The backup is restored, but the mesh's CA could not be checked: \(error)"
         }
     }
 }

@@ -35,8 +35,8 @@ struct ServerSnapshots: SnapshotAPI {
 
     func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup { try await self.open(archive).backup }
 
-    func restore(_ archive: BodyStream) async throws(ClusterError) -> String {
-        var former: String = ""
+    func restore(_ archive: BodyStream) async throws(ClusterError) -> (former: String, nextStep: String?) {
+        var (former, revocations): (String, [Document]) = ("", [])
         try await self.server.restore { () async throws(ClusterError) in
             let (backup, floor) = try await self.open(archive)
             if let origin = RestoreComparison.origin(of: backup.state, unless: self.server.identity.datacenter) {
@@ -51,16 +51,25 @@ struct ServerSnapshots: SnapshotAPI {
             var state: Registry = backup.state
             let present: Registry = try await self.server.view(.default, timeout: .seconds(10)).registry
             Erasure.carry(from: present, ofCluster: self.server.clusterID, into: &state)
+            RevocationTable.carry(from: present, into: &state)
             return (state, floor)
         } saving: { () async throws(ClusterError) in
             former = try await self.formerStates.keepPresent()
+            revocations = self.server.currentView?.reading { RevocationTable.all(in: $0) } ?? []
             self.logger.notice("the state from before the restore is kept", metadata: ["file": "\(former)"])
+        }
+        // Some may have been written while the backup was on its way through the log.
+        let late: [Document] =
+            self.server.currentView?.reading { RevocationTable.missing(of: revocations, in: $0) } ?? []
+        do { if !late.isEmpty { try await DocumentStore(self.server).putAll(late) } } catch {
+            self.logger.warning(
+                "the last revocations before the restore are not recorded", metadata: ["reason": "\(error)"])
         }
         do { try await self.formerStates.removeOld(besides: former) } catch {
             self.logger.warning(
                 "states from before earlier restores can't be removed", metadata: ["reason": "\(error)"])
         }
-        return former
+        return (former, await self.server.stepAfterRestore())
     }
 
     private func open(_ archive: BodyStream) async throws(ClusterError) -> (backup: ReadBackup, indexFloor: UInt64) {

@@ -4,6 +4,7 @@ import Foundation
 import Glibc
 import RaftInvariants
 import Simulation
+import SuccessionSimulation
 
 /// The exit codes, which scripts rely on.
 enum ExitStatus {
@@ -64,6 +65,8 @@ struct Simulate: ParsableCommand {
     var canary = false
     @Flag(help: "In place of a level: the dialing of links and peerings, in this process.")
     var dialing: Bool = false
+    @Flag(help: "In place of a level: which of several clusters with one past counts, in this process.")
+    var succession: Bool = false
     @Flag(help: .hidden)
     var worker = false
 
@@ -96,14 +99,14 @@ struct Simulate: ParsableCommand {
         let isCampaign: Bool =
             self.level > 0 || self.shares.contains { $0 > 0 } || self.canary || self.traceHash || self.failFast
             || self.minutes != nil || self.ledger != nil
-        if self.dialing, isCampaign {
-            throw ValidationError("--dialing takes only --seeds, --from, --seed and --verbose")
+        if self.dialing || self.succession, isCampaign || self.dialing && self.succession {
+            throw ValidationError("--dialing and --succession take only --seeds, --from, --seed and --verbose")
         }
         if self.from.value > UInt64.max - UInt64(self.seeds) { throw ValidationError("--from is too large") }
     }
 
     func execute() -> Int32 {
-        if self.dialing { return self.runDialing() }
+        if self.dialing || self.succession { return self.runModel() }
         if let seed = self.seed { return self.runOne(seed.value) }
         if self.worker { return self.work() }
         return Campaign(command: self).run()
@@ -141,12 +144,17 @@ struct Simulate: ParsableCommand {
         }
     }
 
-    private func runDialing() -> Int32 {
+    private func runModel() -> Int32 {
         let first: UInt64 = (self.seed ?? self.from).value
         let count: UInt64 = self.seed == nil ? UInt64(self.seeds) : 1
         for seed in (0..<count).lazy.map({ first + $0 }) {
-            guard let finding = DialRun(seed: seed, echo: self.verbose ? { print($0) } : nil).finding else { continue }
-            print("\(finding)\nagain: simulate --dialing --seed \(seed) --verbose")
+            let echo: ((String) -> Void)? = self.verbose ? { print($0) } : nil
+            let found: String? =
+                self.dialing
+                ? DialRun(seed: seed, echo: echo).finding.map { "\($0)" }
+                : SuccessionRun(seed: seed, echo: echo).finding
+            guard let finding = found else { continue }
+            print("\(finding)\nagain: simulate \(self.dialing ? "--dialing" : "--succession") --seed \(seed) --verbose")
             return ExitStatus.violation
         }
         print("pass")

@@ -1,7 +1,7 @@
-import AgentLink
 import ClusterAPI
 import Federation
 import Protocol
+import Succession
 import Testing
 import Units
 
@@ -10,7 +10,7 @@ private struct Secondary {
     var link = Link(name: "dc1", id: "id", cluster: "cluster", pins: ["pin"])
     var home: LinkHome
 
-    init() { self.home = LinkHome(self.link, at: .start) }
+    init() { self.home = LinkHome(nil, at: .start) }
 
     static func time(_ second: UInt64) -> Instant { Instant(nanoseconds: second * 1_000_000_000) }
 
@@ -20,8 +20,9 @@ private struct Secondary {
         cluster.ageNs = Self.time(second - (copy ? 50 : 0)).rawValue
         var own = self.link
         own.servers = [.init(name: "s", id: "s", address: address ?? (copy ? "b:1" : "a:1"), isAlive: true)]
-        let refusal = self.home.refusal(of: FarHistory(cluster), own: own, hasLeader: hasLeader, at: Self.time(second))
-        guard refusal == nil, hasLeader else { return refusal == nil }
+        let isUsed = self.home.accepts(
+            FarHistory(cluster), servers: own.servers.map(\.address), hasLeader: hasLeader, at: Self.time(second))
+        guard isUsed, hasLeader else { return isUsed }
         self.link.learn(from: own)
         self.link.home = self.home.record
         return true
@@ -29,7 +30,7 @@ private struct Secondary {
 
     mutating func restart(at second: UInt64) throws {
         let stored: Link? = LinkJSON.value(LinkJSON.bytes(self.link))
-        self.home = LinkHome(try #require(stored), at: Self.time(second))
+        self.home = LinkHome(try #require(stored).home, at: Self.time(second))
     }
 }
 
@@ -40,10 +41,10 @@ struct LinkHomeTests {
         let atFirst = [secondary.uses(copy: false, at: 100), secondary.uses(copy: true, at: 100)]
         if restarts { try secondary.restart(at: 100) }
         let moved = (100...200 as ClosedRange<UInt64>).first { secondary.uses(copy: true, at: $0) }
-        #expect(atFirst == [true, false] && moved == 160 && secondary.link.home?.former?.servers == ["a:1"])
+        #expect(atFirst == [true, false] && moved == 160 && secondary.link.home?.formerServers == ["a:1"])
         if restarts { try secondary.restart(at: 200) }
         let atLast = [secondary.uses(copy: false, at: 200), secondary.uses(copy: true, at: 201)]
-        #expect(atLast == [true, false] && secondary.link.home?.former == nil)
+        #expect(atLast == [true, false] && secondary.link.home?.formers.isEmpty == true)
     }
 
     @Test(arguments: [("a:1", 50), ("b:1", 52)] as [(String, UInt64)])
@@ -55,7 +56,15 @@ struct LinkHomeTests {
             _ = secondary.uses(copy: false, at: second, hasLeader: false)
             return secondary.uses(copy: true, at: second, address: address)
         }
-        #expect(moved == expected && (secondary.link.home?.former == nil) == (address == "a:1"))
+        #expect(moved == expected && secondary.link.home?.formers.isEmpty == (address == "a:1"))
+    }
+
+    @Test func aServerThatHearsOfTheOriginalOnlyFromOthersKeepsToIt() {
+        var secondary = Secondary()
+        _ = secondary.uses(copy: false, at: 60)
+        secondary.home.noteHeard(ago: .seconds(10), at: Secondary.time(200))
+        let moved = (200...300 as ClosedRange<UInt64>).first { secondary.uses(copy: true, at: $0) }
+        #expect(moved == 250)
     }
 
     @Test func theRecordChangesOnlyWithAMoveAndTheOtherServersFollowIt() {
@@ -65,7 +74,7 @@ struct LinkHomeTests {
         _ = leader.uses(copy: false, at: 100)
         #expect(leader.link == first)
         _ = (leader.uses(copy: true, at: 160), follower.uses(copy: true, at: 160), leader.uses(copy: false, at: 170))
-        follower.home.update(leader.link, at: Secondary.time(171))
+        follower.home.update(leader.link.home, at: Secondary.time(171))
         let isUsed = follower.uses(copy: true, at: 172)
         #expect(!isUsed)
     }

@@ -6,6 +6,7 @@ import Raft
 import RaftRecovery
 import Registry
 import Storage
+import Succession
 import Testing
 import Transport
 import Units
@@ -135,6 +136,6 @@ struct RecoveryStepTests {
 
         _ = try step.run(as: self.credentials, inviting: [], now: 1)
         let second = try #require(try self.start(disk).generation)
-        #expect(second > first && second.former == Array(self.voters[1...]))
+        #expect(second.decision.overrules(first.decision) && second.former == Array(self.voters[1...]))
     }
 }

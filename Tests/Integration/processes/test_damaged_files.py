@@ -81,7 +81,7 @@ SERVER = [
     ],
     [Row("cluster.key"), *CERTIFICATES, cache("mesh-certificates"), Row("raft/lock", unsaid=ALL)],
     # A server writes its cross certificates at each start.
-    [GENERATION, Row("cross-signed.pem", unsaid=ALL), Row("raft/served", unsaid=ALL)],
+    [GENERATION, Row("cross-signed.pem", unsaid=ALL)],
     [
         Row("raft/journal.db", unsaid=ALL),
         Row("raft/journal.db-wal", unsaid=ALL),

@@ -221,7 +221,7 @@ def test_a_single_last_write_is_reported(cluster):
     eventually(lambda: listed.exists() and "kvPut last" in listed.read_text())
 
 
-def test_doctor_leads_back_from_a_recovery_that_was_rolled_back(cluster):
+def test_an_agent_leads_back_from_a_recovery_that_was_rolled_back(cluster):
     cluster.expect("from before", "refus")
     survivor, *lost = cluster.servers
     take_image(survivor)
@@ -231,11 +231,12 @@ def test_doctor_leads_back_from_a_recovery_that_was_rolled_back(cluster):
     survivor.start()
     eventually((cluster.agent().data / "generation").exists)
     go_back(survivor)
-    advice.follow(cluster, survivor, doctor.finds(survivor, "node-refused", survivor, only=True))
+    for server in lost:
+        server.start(wait=False)
+    eventually(lambda: "remove its file DATA/generation" in cluster.agent().ask("/v1/kv/side", timeout=30).text)
     cluster.agent().kill()
     (cluster.agent().data / "generation").unlink()
-    for node in (survivor, *lost, cluster.agent()):
-        node.start(wait=False)
+    cluster.agent().start(wait=False)
     assert eventually(lambda: cluster.agent().get("/v1/kv/side?raw")) == 1
 
 

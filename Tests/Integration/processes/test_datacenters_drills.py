@@ -1,6 +1,7 @@
 # takes: 100 s
 """The primary's backup is restored into a test server without `drill = true`, and that one resumes its link."""
 
+import doctor
 from datacenters import LINK_WARNINGS, Datacenter, running
 from harness import eventually, stays
 from rivals import found
@@ -33,8 +34,13 @@ def test_a_secondary_waits_for_the_original_and_returns_to_it(folder):
         eventually(lambda: original.delete(f"/v1/acl/token/{revoked.accessor}"))
         eventually(lambda: side() == original.name and not secondary.knows(revoked))
 
+        later = primary.token()
+        secondary.agrees_with(primary)
         original.kill()
         eventually(lambda: side() == copy.name, seconds=90, pause=1)
+        eventually(lambda: "it is a copy" in str(doctor.ask(secondary.agent())))
+        eventually(lambda: "held" in secondary.agent().serai("datacenter", "list", check=False).stdout)
         original.start()
-        eventually(lambda: side() == original.name)
+        eventually(lambda: original.delete(f"/v1/acl/token/{later.accessor}"))
+        eventually(lambda: side() == original.name and not secondary.knows(later))
         stays(lambda: side() == original.name, seconds=4, pause=0.5)

@@ -1,4 +1,4 @@
-# takes: 140 s
+# takes: 330 s
 """Peering without the mesh. All clusters are named dc1. East makes the token, and west dials."""
 
 import concurrent.futures
@@ -13,6 +13,7 @@ from conftest import new_folder
 from datacenters import Datacenter, Line, gauge, running
 from harness import Token, eventually, stays
 from harness.names import NO_SUCH_NAME, SERVER_FAILURE
+from rivals import found as found_cluster
 from terminal import Terminal
 
 GUIDE = pages.read("docs/guides/peering.md")
@@ -30,6 +31,8 @@ EMPTY_ROUTES = [
     "catalog/node-services/hidden-node", "health/service/hidden", "health/connect/hidden", "health/ingress/hidden",
     "health/checks/hidden", "health/node/hidden-node", "health/node/server-1", "health/state/critical",
 ]  # fmt: skip
+#: The instance of `api` in a restored copy.
+COPIED = {"Service": "api", "Port": 9}
 both_ways = pytest.mark.parametrize("step", [1, -1], ids=["acceptor", "dialer"])
 
 
@@ -302,9 +305,63 @@ def test_a_cluster_that_is_rebuilt_from_its_backup_keeps_its_peer(strangers, fol
     stays(lambda: other.agent().get(f"/v1/peering/{other.peer}")["State"], "FAILING".__eq__, seconds=3)
     other.imports(own)
     server.serai("snapshot", "restore", folder / "backup")
-    server.serai("peering", "resume", "-name", own.peer)
+    server.serai(*GUIDE.span("serai peering resume").split()[1:-1], own.peer)
     own.start()
     changes_cross(own, other)
+
+
+@both_ways
+def test_a_deletion_during_a_rebuild_reaches_the_acceptor(strangers, folder, step):
+    peer(*strangers)
+    (east, west), own = strangers, strangers[::step][0]
+    server = own.any_server()
+    server.serai("snapshot", "save", folder / "backup")
+    own.agent().kill()
+    server.wipe()
+    server.start()
+    eventually(lambda: server.get("/v1/peerings") == [])
+    if own is east:
+        west.any_server().delete("/v1/peering/east")
+    server.serai("snapshot", "restore", folder / "backup")
+    if own is west:
+        server.delete("/v1/peering/east")
+    own.start()
+    eventually(lambda: east.any_server().get("/v1/peering/west")["Problem"], lambda text: "has deleted" in text)
+
+
+@both_ways
+def test_a_peering_waits_for_the_original_and_returns_to_it(strangers, folder, step):
+    (east, west), (own, other) = strangers, strangers[::step]
+    original, judge = own.any_server(), other.any_server()
+    own.expect("two clusters with the same key")
+
+    def port():
+        return other.instances(judge)[0][1]
+
+    with Balancer(list(east.servers)) as first, Balancer(list(east.servers)) as second:
+        second.lead_to([])
+        peer(east, west, ServerExternalAddresses=[first.address, second.address])
+        original.serai("snapshot", "save", folder / "backup")
+        (copy,) = found_cluster(own)
+        copy.serai("snapshot", "restore", folder / "backup")
+        copy.put("/v1/catalog/register", {"Node": "machine", "Address": own.address, "Service": COPIED})
+        copy.serai("peering", "resume", "-name", own.peer)
+        if own is east:
+            second.lead_to([copy])
+        stays(port, own.port.__eq__, seconds=6)
+        original.kill()
+        stays(port, own.port.__eq__, seconds=8)
+        eventually(port, COPIED["Port"].__eq__, seconds=90, pause=1)
+        eventually(lambda: "take-over" in judge.get(f"/v1/peering/{other.peer}")["Problem"])
+        original.start()
+        eventually(port, own.port.__eq__)
+        stays(port, own.port.__eq__, seconds=3)
+
+        copy.delete(f"/v1/peering/{own.peer}")
+        original.kill()
+        stays(lambda: judge.get(f"/v1/peering/{other.peer}")["State"] != "TERMINATED", seconds=5)
+        original.start()
+        other.shows("ACTIVE")
 
 
 @both_ways
@@ -324,11 +381,10 @@ def test_a_restore_keeps_present_peerings_and_opens_no_other(strangers, folder, 
     server.delete(f"/v1/peering/{own.peer}")
     server.serai("snapshot", "restore", folder / "with")
     own.shows("TERMINATED")
+    assert is_refused(own.manage("resume"), "deleted after the backup")
     other.any_server().start()
     own.imports(None)
-    stays(lambda: server.get(f"/v1/peering/{own.peer}")["State"], "TERMINATED".__eq__)
-    own.agent().serai(*GUIDE.span("serai peering resume").split()[1:-1], own.peer)
-    changes_cross(own, other)
+    other.shows("TERMINATED")
 
 
 @both_ways

@@ -114,7 +114,8 @@ def test_the_printed_way_back_brings_the_lost_servers_writes_back(folder):
         for line in (report["WayBack"], said.splitlines()[-1]):
             run("sh", "-c", line)
 
-        # The agent has kept its file, and stops the servers again.
+        # A server has kept such a file, and stops the others again.
+        (others[1].data / "generation").write_bytes((cluster.agent().data / "generation").read_bytes())
         cluster.expect("is from before")
         for node in cluster.nodes:
             node.start(wait=False)

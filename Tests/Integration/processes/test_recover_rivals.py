@@ -44,20 +44,23 @@ def test_an_agent_leaves_lost_servers_that_have_a_leader_and_never_goes_back(clu
     assert agent.get("/v1/kv/side")[0]["ModifyIndex"] > lost_index + 1_000_000
     eventually((agent.data / "generation").exists)
 
-    # The lost servers hear nothing of the recovery, and elect a leader. Then only the restarted agent can tell them.
+    # The lost servers hear nothing of the recovery, and elect a leader. The restarted agent refuses them.
     agent.kill()
     survivor.kill()
     for server in lost:
         server.start(wait=False)
     reads(lost[0], "side", 1)
     agent.start(wait=False)
+    eventually(lambda: agent.logged("is from before the recovery"))
+    assert not agent.ask("/v1/kv/side?raw").ok
+    survivor.start(wait=False)
     for server in lost:
         eventually(lambda server=server: server.logged(OUTDATED))
-    assert not agent.ask("/v1/kv/side?raw").ok
     assert not lost[0].ask("/v1/kv/side?stale").ok
 
     # They remember it.
     agent.kill()
+    survivor.kill()
     for server in lost:
         server.kill()
         server.start(wait=False)
@@ -116,7 +119,8 @@ def test_agents_ignore_the_recovery_of_a_server_that_was_shut_out(cluster):
     stays(lambda: stolen_id in (agent.data / "servers").read_text() and not agent.logged(FOLLOWS), seconds=3)
 
 
-def test_of_two_recoveries_the_later_one_wins(cluster):
+def test_of_two_recoveries_the_operator_chooses_one(cluster):
+    cluster.expect("two clusters", "from before the take-over")
     earlier, later, gone = cluster.servers
     agent = cluster.agent()
     for server in cluster.servers:
@@ -126,14 +130,17 @@ def test_of_two_recoveries_the_later_one_wins(cluster):
     earlier.start()
     eventually(lambda: agent.put("/v1/kv/side", 1))
     later.start()
-    eventually(lambda: earlier.logged(f"{OUTDATED} on server-2"))
+    doctor.finds(later, "second-cluster", earlier)
+    assert not earlier.logged("serves nothing") and not later.logged("serves nothing")
+    run(SERAI, "operator", "raft", "take-over", "-data-dir", later.data, "-confirm")
+    eventually(lambda: earlier.logged("this server is from before the take-over on server-2"))
     reads(agent, "side", 0)
 
     # A new agent that finds only the loser keeps trying.
     new = cluster.add("agent")
     new.config["retry_join"] = [earlier.host]
     new.start(wait=False)
-    eventually(lambda: new.logged(OUTDATED))
+    eventually(lambda: new.logged("from before the take-over"))
     stays(lambda: new.is_running and not (new.data / "node.pem").exists(), seconds=2)
     new.kill()
 
@@ -142,6 +149,27 @@ def test_of_two_recoveries_the_later_one_wins(cluster):
     gone.start(wait=False)
     eventually(later.voters, lambda names: names == ["server-2", "server-3"], seconds=60)
     reads(gone, "side", 0)
+
+
+def test_lost_servers_take_a_recovery_back(cluster):
+    cluster.expect("from before the take-over")
+    *lost, survivor = cluster.servers
+    agent = cluster.agent()
+    survivor.kill()
+    eventually(lambda: agent.put("/v1/kv/side", 1))
+    for server in lost:
+        server.kill()
+    recover(survivor)
+    survivor.start()
+    reads(agent, "side", 0)
+    for server in lost:
+        server.start(wait=False)
+    eventually(lambda: all(server.logged(OUTDATED) for server in lost))
+    run(SERAI, "operator", "raft", "take-over", "-data-dir", lost[0].data, "-confirm")
+    reads(agent, "side", 1)
+    eventually(lambda: survivor.logged("this server is from before the take-over"))
+    run(SERAI, "operator", "raft", "rejoin", "-data-dir", survivor.data)
+    reads(survivor, "side", 1)
 
 
 def test_new_servers_with_the_same_key_get_the_agents_after_a_recovery(cluster, folder):

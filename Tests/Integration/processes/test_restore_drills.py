@@ -9,12 +9,11 @@ import pages
 import pytest
 from backups import into
 from harness import PRODUCTION, SERAI, Cluster, Load, Setting, eventually, run, stays
-from rivals import add_agent, addresses, found, side, walled
+from rivals import add_agent, addresses, found, side, take_over, walled
 from terminal import Terminal
 
 PAGE = pages.read("docs/guides/recovery.md")
 STOPPED = "serves nothing any more"
-IGNORES = "this cluster has kept serving, and ignores the restore"
 
 
 @pytest.fixture
@@ -27,32 +26,32 @@ def cluster(folder):
 
 
 def restore(cluster, server):
-    server.serai("snapshot", "restore", cluster.folder / "backup")
+    printed = server.serai("snapshot", "restore", cluster.folder / "backup").stderr
     server.put("/v1/kv/side", "drill")
+    return printed
 
 
-def test_a_leftover_agent_stops_no_server_even_after_restarts(cluster):
-    real, absent = list(cluster.servers), cluster.servers[2]
-    absent.stop()
-    eventually(lambda: all(server.put("/v1/kv/two") for server in real[:2]))
-    with walled(real):
-        drill = found(cluster)
-        restore(cluster, drill[0])
-        leftover = add_agent(cluster, drill)
-        eventually((leftover.data / "generation").exists)
-        stays(lambda: side(leftover) == "drill", seconds=3)
-    for node in (leftover, *drill, *real):
+@pytest.mark.parametrize("takes_over", [False, True])
+def test_a_leftover_agent_stops_no_server(cluster, takes_over):
+    real = list(cluster.servers)
+    for server in real:
+        server.kill()
+    drill = found(cluster)
+    printed = restore(cluster, drill[0])
+    if takes_over:
+        take_over(printed)
+    leftover = add_agent(cluster, drill)
+    eventually(lambda: side(leftover) == "drill" and (leftover.data / "generation").exists() == takes_over)
+    for node in (leftover, *drill):
         node.kill()
-    # This server was down at the restore. It stops, until the others tell it that they were not.
     leftover.config["retry_join"] = addresses(real)
-    for node in (absent, leftover):
+    for node in (*real, leftover):
         node.start(wait=False)
-    eventually(lambda: absent.logged(STOPPED))
-    for server in real[:2]:
-        server.start(wait=False)
-    for node in (*real, cluster.agent(), leftover):
-        eventually(lambda node=node: side(node) == "production" and not (node.data / "generation").exists())
-    assert all(server.logged(IGNORES) and not server.logged(STOPPED) for server in real[:2])
+    if takes_over:
+        eventually(lambda: leftover.logged("is from before the take-over"))
+    for node in (*real, cluster.agent(), *([] if takes_over else [leftover])):
+        eventually(lambda node=node: side(node) == "production")
+    assert not any(server.logged(STOPPED) for server in real)
 
 
 @pytest.mark.parametrize("kept", ["production", "drill"])
@@ -79,10 +78,28 @@ def test_both_sides_report_two_clusters_and_one_command_decides(cluster, kept):
         text = terminal.run(PAGE.block("raft take-over").replacing({"/var/lib/serai": winners[-1].data}).code)
     assert "This cluster goes on" in text
     eventually(lambda: all(server.logged(STOPPED) for server in losers))
-    run(SERAI, "operator", "raft", "rejoin", "-data-dir", losers[0].data)
-    for node in (*winners, agent, other, losers[0]):
+    for node in (*winners, agent, other):
         eventually(lambda node=node: side(node) == kept, what=f"{node} is with {kept}")
     assert not any(server.logged(STOPPED) for server in winners)
+
+    # The operator takes it back, after a restart of the stopped side.
+    back = [SERAI, "operator", "raft", "take-over", "-data-dir", losers[0].data, "-confirm"]
+    for server in losers:
+        server.kill()
+    losers[0].start(wait=False)
+    eventually(lambda: len(losers[0].logged(STOPPED)) > 1)
+    if len(losers) > 1:
+        assert "no quorum" in run(*back, check=False).stderr
+    for server in losers[1:]:
+        server.start(wait=False)
+        eventually(lambda server=server: len(server.logged(STOPPED)) > 1)
+    run(*back)
+    eventually(lambda: all(server.logged(STOPPED) for server in winners))
+    chosen = "drill" if kept == "production" else "production"
+    for node in (*losers, agent, other):
+        eventually(lambda node=node: side(node) == chosen, what=f"{node} is with {chosen}")
+    run(SERAI, "operator", "raft", "rejoin", "-data-dir", winners[0].data)
+    eventually(lambda: side(winners[0]) == chosen)
 
 
 def test_a_declared_drill_with_the_settings_of_production_touches_nothing(cluster, folder):

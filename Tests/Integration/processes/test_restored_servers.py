@@ -5,14 +5,15 @@ import advice
 import doctor
 import pytest
 from harness import PRODUCTION, Cluster, eventually, stays
+from rivals import take_over
 
-OUTDATED = "this server is from before the restore"
+OUTDATED = "this server is from before the take-over"
 
 
 @pytest.fixture
 def cluster(folder):
     with Cluster(folder, PRODUCTION.sized(servers=3, agents=1)) as running:
-        running.expect("from before the restore", "refus", "ACL not found")
+        running.expect("from before the take-over", "two clusters", "refus", "ACL not found")
         running.agent().put("/v1/kv/side", 0)
         running.leader().serai("snapshot", "save", folder / "backup")
         yield running
@@ -26,18 +27,22 @@ def restore_into_new_servers(cluster):
         server.start(wait=False)
     for server in new:
         eventually(lambda server=server: server.put("/v1/kv/empty"))
-    new[0].serai("snapshot", "restore", cluster.folder / "backup")
+    printed = new[0].serai("snapshot", "restore", cluster.folder / "backup").stderr
     assert new[1].put("/v1/kv/side", 1) is True
-    return new
+    return new, printed
 
 
 def test_old_servers_stop_when_they_return_and_can_join(cluster):
     old, agent = list(cluster.servers), cluster.agent()
     for node in cluster.nodes:
         node.kill()
-    new = restore_into_new_servers(cluster)
-    # This one has probably not heard of the generation yet.
+    new, printed = restore_into_new_servers(cluster)
+    assert "restored copy" in str(doctor.ask(new[1])["Notes"])
     new[2].kill()
+    # The state names the old servers, so a restart does not forget them.
+    new[0].stop()
+    new[0].start()
+    assert take_over(printed).count("to stop") == len(old)
     agent.config["retry_join"] = new[0].config["retry_join"]
     for node in (new[2], agent):
         node.start()
@@ -68,13 +73,19 @@ def test_an_exercise_does_not_stop_the_real_servers(cluster, is_reachable):
     for server in old:
         server.start(wait=False)
     eventually(lambda: len(old[0].voters()) == 3)
-    eventually(lambda: old[0].serai("snapshot", "restore", cluster.folder / "backup"))
+    take_over(eventually(lambda: old[0].serai("snapshot", "restore", cluster.folder / "backup")).stderr)
     eventually(lambda: all((server.data / "generation").exists() for server in old))
     old[0].serai("snapshot", "save", cluster.folder / "backup")
     for server in [] if is_reachable else old:
         server.kill()
-    new = restore_into_new_servers(cluster)
-    assert bool(new[0].logged("the servers of the backup still run")) == is_reachable
+    new, printed = restore_into_new_servers(cluster)
+    assert ("the servers of the backup still run" in printed, "take-over" in printed) == (is_reachable, not is_reachable)
+    if not is_reachable:
+        agent = cluster.agent()
+        agent.kill()
+        agent.config["retry_join"] = new[0].config["retry_join"]
+        agent.start()
+        eventually(lambda: agent.get("/v1/kv/side?raw") == 1)
     for server in old:
         server.start(wait=False)
     stays(lambda: not any(server.logged(OUTDATED) for server in old + new), seconds=12)

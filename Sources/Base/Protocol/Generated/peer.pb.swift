@@ -185,12 +185,6 @@ public nonisolated struct PeerHello: @unchecked Sendable {
     set {_uniqueStorage()._followsGeneration = newValue}
   }
 
-  /// of a server's state, by the log's time; 0 = unknown
-  public var historyBeganNs: UInt64 {
-    get {_storage._historyBeganNs}
-    set {_uniqueStorage()._historyBeganNs = newValue}
-  }
-
   /// a RefusalCode for `refusal`
   public var refusalCode: UInt32 {
     get {_storage._refusalCode}
@@ -234,18 +228,6 @@ public nonisolated struct PeerHello: @unchecked Sendable {
   /// Clears the value of `cluster`. Subsequent reads from it will return its default value.
   public mutating func clearCluster() {_uniqueStorage()._cluster = nil}
 
-  /// see ServedTimes: the start and the end of each period
-  public var served: [UInt64] {
-    get {_storage._served}
-    set {_uniqueStorage()._served = newValue}
-  }
-
-  /// the last period goes on
-  public var isServing: Bool {
-    get {_storage._isServing}
-    set {_uniqueStorage()._isServing = newValue}
-  }
-
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -276,7 +258,7 @@ public nonisolated struct PeerCluster: Sendable {
 
   public var datacenter: String = String()
 
-  /// only in a greeting
+  /// with names and addresses only in a greeting
   public var members: [PeerMember] = []
 
   /// it has seen no restore or recovery since its founding
@@ -284,6 +266,12 @@ public nonisolated struct PeerCluster: Sendable {
 
   /// an operator has said that it is empty on purpose
   public var isAccepted: Bool = false
+
+  /// the servers that its generation declares lost
+  public var lost: [UInt64] = []
+
+  /// the servers of the backup that it is a copy of, until they are declared lost
+  public var original: [UInt64] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -336,17 +324,13 @@ public nonisolated struct PeerOriginalQuestion: Sendable {
   fileprivate var _process: PeerProcess? = nil
 }
 
-/// What `raft recover` or a restore into new servers begins. The survivor signs `content`, a GenerationContent, with the key of its certificate.
+/// What `raft recover` or `raft take-over` begins. `content` is a GenerationContent.
 public nonisolated struct PeerGeneration: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
   public var content: Data = Data()
-
-  public var signature: Data = Data()
-
-  public var certificateDer: Data = Data()
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -360,7 +344,7 @@ public nonisolated struct PeerGenerationContent: Sendable {
 
   public var clusterID: String = String()
 
-  /// the later one wins
+  /// its id
   public var timeNs: UInt64 = 0
 
   /// of its first state
@@ -381,16 +365,16 @@ public nonisolated struct PeerGenerationContent: Sendable {
   /// those of them that join again by themselves
   public var invited: [UInt64] = []
 
-  /// Only for a restore:
+  /// its own id, then those of the generations that the survivor knew. Empty up to 0.6.0
+  public var known: [UInt64] = []
+
+  /// Only for a take-over:
   public var heirs: [UInt64] = []
 
   /// of the generation that those logs had; 0 for none
   public var baseTimeNs: UInt64 = 0
 
-  /// some client agents of the backup
-  public var agents: [UInt64] = []
-
-  /// an operator has decided that `former` stop, although they have kept serving
+  /// false with heirs: a restore by 0.6.0, which declares nobody lost
   public var isTakeOver: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -2038,9 +2022,6 @@ public nonisolated struct PeerNodeCatalog: Sendable {
   /// if it is that of the request, the other fields are left out
   public var digest: Data = Data()
 
-  /// the ids of those that the node's version has written
-  public var recentChecks: [String] = []
-
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -2340,7 +2321,7 @@ nonisolated extension PeerFrame: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
 
 nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Hello"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}feature_level\0\u{3}cluster_id\0\u{3}node_id\0\u{1}name\0\u{1}role\0\u{3}rpc_address\0\u{1}refusal\0\u{1}datacenter\0\u{2})generation\0\u{3}follows_generation\0\u{3}history_began_ns\0\u{3}refusal_code\0\u{1}process\0\u{3}has_leader\0\u{3}may_return\0\u{3}is_drill\0\u{1}cluster\0\u{1}served\0\u{3}is_serving\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}feature_level\0\u{3}cluster_id\0\u{3}node_id\0\u{1}name\0\u{1}role\0\u{3}rpc_address\0\u{1}refusal\0\u{1}datacenter\0\u{2})generation\0\u{3}follows_generation\0\u{4}\u{2}refusal_code\0\u{1}process\0\u{3}has_leader\0\u{3}may_return\0\u{3}is_drill\0\u{1}cluster\0\u{c}4\u{1}\u{c};\u{1}\u{c}<\u{1}")
 
   fileprivate class _StorageClass {
     var _version: UInt32 = 0
@@ -2354,15 +2335,12 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     var _datacenter: String = String()
     var _generation: PeerGeneration? = nil
     var _followsGeneration: Bool = false
-    var _historyBeganNs: UInt64 = 0
     var _refusalCode: UInt32 = 0
     var _process: PeerProcess? = nil
     var _hasLeader_p: Bool = false
     var _mayReturn: Bool = false
     var _isDrill: Bool = false
     var _cluster: PeerCluster? = nil
-    var _served: [UInt64] = []
-    var _isServing: Bool = false
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -2384,15 +2362,12 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       _datacenter = source._datacenter
       _generation = source._generation
       _followsGeneration = source._followsGeneration
-      _historyBeganNs = source._historyBeganNs
       _refusalCode = source._refusalCode
       _process = source._process
       _hasLeader_p = source._hasLeader_p
       _mayReturn = source._mayReturn
       _isDrill = source._isDrill
       _cluster = source._cluster
-      _served = source._served
-      _isServing = source._isServing
     }
   }
 
@@ -2422,15 +2397,12 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
         case 9: try { try decoder.decodeSingularStringField(value: &_storage._datacenter) }()
         case 50: try { try decoder.decodeSingularMessageField(value: &_storage._generation) }()
         case 51: try { try decoder.decodeSingularBoolField(value: &_storage._followsGeneration) }()
-        case 52: try { try decoder.decodeSingularUInt64Field(value: &_storage._historyBeganNs) }()
         case 53: try { try decoder.decodeSingularUInt32Field(value: &_storage._refusalCode) }()
         case 54: try { try decoder.decodeSingularMessageField(value: &_storage._process) }()
         case 55: try { try decoder.decodeSingularBoolField(value: &_storage._hasLeader_p) }()
         case 56: try { try decoder.decodeSingularBoolField(value: &_storage._mayReturn) }()
         case 57: try { try decoder.decodeSingularBoolField(value: &_storage._isDrill) }()
         case 58: try { try decoder.decodeSingularMessageField(value: &_storage._cluster) }()
-        case 59: try { try decoder.decodeRepeatedFixed64Field(value: &_storage._served) }()
-        case 60: try { try decoder.decodeSingularBoolField(value: &_storage._isServing) }()
         default: break
         }
       }
@@ -2476,9 +2448,6 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       if _storage._followsGeneration != false {
         try visitor.visitSingularBoolField(value: _storage._followsGeneration, fieldNumber: 51)
       }
-      if _storage._historyBeganNs != 0 {
-        try visitor.visitSingularUInt64Field(value: _storage._historyBeganNs, fieldNumber: 52)
-      }
       if _storage._refusalCode != 0 {
         try visitor.visitSingularUInt32Field(value: _storage._refusalCode, fieldNumber: 53)
       }
@@ -2497,12 +2466,6 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       try { if let v = _storage._cluster {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 58)
       } }()
-      if !_storage._served.isEmpty {
-        try visitor.visitPackedFixed64Field(value: _storage._served, fieldNumber: 59)
-      }
-      if _storage._isServing != false {
-        try visitor.visitSingularBoolField(value: _storage._isServing, fieldNumber: 60)
-      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -2523,15 +2486,12 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
         if _storage._datacenter != rhs_storage._datacenter {return false}
         if _storage._generation != rhs_storage._generation {return false}
         if _storage._followsGeneration != rhs_storage._followsGeneration {return false}
-        if _storage._historyBeganNs != rhs_storage._historyBeganNs {return false}
         if _storage._refusalCode != rhs_storage._refusalCode {return false}
         if _storage._process != rhs_storage._process {return false}
         if _storage._hasLeader_p != rhs_storage._hasLeader_p {return false}
         if _storage._mayReturn != rhs_storage._mayReturn {return false}
         if _storage._isDrill != rhs_storage._isDrill {return false}
         if _storage._cluster != rhs_storage._cluster {return false}
-        if _storage._served != rhs_storage._served {return false}
-        if _storage._isServing != rhs_storage._isServing {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -2543,7 +2503,7 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
 
 nonisolated extension PeerCluster: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Cluster"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}founding\0\u{1}history\0\u{3}age_ns\0\u{3}is_led\0\u{3}is_empty\0\u{1}datacenter\0\u{1}members\0\u{3}is_unrestored\0\u{3}is_accepted\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}founding\0\u{1}history\0\u{3}age_ns\0\u{3}is_led\0\u{3}is_empty\0\u{1}datacenter\0\u{1}members\0\u{3}is_unrestored\0\u{3}is_accepted\0\u{1}lost\0\u{1}original\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2560,6 +2520,8 @@ nonisolated extension PeerCluster: SwiftProtobuf.Message, SwiftProtobuf._Message
       case 7: try { try decoder.decodeRepeatedMessageField(value: &self.members) }()
       case 8: try { try decoder.decodeSingularBoolField(value: &self.isUnrestored) }()
       case 9: try { try decoder.decodeSingularBoolField(value: &self.isAccepted) }()
+      case 10: try { try decoder.decodeRepeatedFixed64Field(value: &self.lost) }()
+      case 11: try { try decoder.decodeRepeatedFixed64Field(value: &self.original) }()
       default: break
       }
     }
@@ -2593,6 +2555,12 @@ nonisolated extension PeerCluster: SwiftProtobuf.Message, SwiftProtobuf._Message
     if self.isAccepted != false {
       try visitor.visitSingularBoolField(value: self.isAccepted, fieldNumber: 9)
     }
+    if !self.lost.isEmpty {
+      try visitor.visitPackedFixed64Field(value: self.lost, fieldNumber: 10)
+    }
+    if !self.original.isEmpty {
+      try visitor.visitPackedFixed64Field(value: self.original, fieldNumber: 11)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2606,6 +2574,8 @@ nonisolated extension PeerCluster: SwiftProtobuf.Message, SwiftProtobuf._Message
     if lhs.members != rhs.members {return false}
     if lhs.isUnrestored != rhs.isUnrestored {return false}
     if lhs.isAccepted != rhs.isAccepted {return false}
+    if lhs.lost != rhs.lost {return false}
+    if lhs.original != rhs.original {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2697,7 +2667,7 @@ nonisolated extension PeerOriginalQuestion: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension PeerGeneration: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Generation"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}content\0\u{1}signature\0\u{3}certificate_der\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}content\0\u{c}\u{2}\u{1}\u{c}\u{3}\u{1}")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2706,8 +2676,6 @@ nonisolated extension PeerGeneration: SwiftProtobuf.Message, SwiftProtobuf._Mess
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularBytesField(value: &self.content) }()
-      case 2: try { try decoder.decodeSingularBytesField(value: &self.signature) }()
-      case 3: try { try decoder.decodeSingularBytesField(value: &self.certificateDer) }()
       default: break
       }
     }
@@ -2717,19 +2685,11 @@ nonisolated extension PeerGeneration: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if !self.content.isEmpty {
       try visitor.visitSingularBytesField(value: self.content, fieldNumber: 1)
     }
-    if !self.signature.isEmpty {
-      try visitor.visitSingularBytesField(value: self.signature, fieldNumber: 2)
-    }
-    if !self.certificateDer.isEmpty {
-      try visitor.visitSingularBytesField(value: self.certificateDer, fieldNumber: 3)
-    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: PeerGeneration, rhs: PeerGeneration) -> Bool {
     if lhs.content != rhs.content {return false}
-    if lhs.signature != rhs.signature {return false}
-    if lhs.certificateDer != rhs.certificateDer {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2737,7 +2697,7 @@ nonisolated extension PeerGeneration: SwiftProtobuf.Message, SwiftProtobuf._Mess
 
 nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".GenerationContent"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}time_ns\0\u{1}index\0\u{1}survivor\0\u{1}former\0\u{1}invited\0\u{1}heirs\0\u{3}base_time_ns\0\u{1}agents\0\u{3}is_take_over\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}time_ns\0\u{1}index\0\u{1}survivor\0\u{1}former\0\u{1}invited\0\u{1}heirs\0\u{3}base_time_ns\0\u{4}\u{2}is_take_over\0\u{1}known\0\u{c}\u{9}\u{1}")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2753,8 +2713,8 @@ nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobu
       case 6: try { try decoder.decodeRepeatedUInt64Field(value: &self.invited) }()
       case 7: try { try decoder.decodeRepeatedUInt64Field(value: &self.heirs) }()
       case 8: try { try decoder.decodeSingularUInt64Field(value: &self.baseTimeNs) }()
-      case 9: try { try decoder.decodeRepeatedUInt64Field(value: &self.agents) }()
       case 10: try { try decoder.decodeSingularBoolField(value: &self.isTakeOver) }()
+      case 11: try { try decoder.decodeRepeatedUInt64Field(value: &self.known) }()
       default: break
       }
     }
@@ -2789,11 +2749,11 @@ nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobu
     if self.baseTimeNs != 0 {
       try visitor.visitSingularUInt64Field(value: self.baseTimeNs, fieldNumber: 8)
     }
-    if !self.agents.isEmpty {
-      try visitor.visitPackedUInt64Field(value: self.agents, fieldNumber: 9)
-    }
     if self.isTakeOver != false {
       try visitor.visitSingularBoolField(value: self.isTakeOver, fieldNumber: 10)
+    }
+    if !self.known.isEmpty {
+      try visitor.visitPackedUInt64Field(value: self.known, fieldNumber: 11)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -2805,9 +2765,9 @@ nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobu
     if lhs._survivor != rhs._survivor {return false}
     if lhs.former != rhs.former {return false}
     if lhs.invited != rhs.invited {return false}
+    if lhs.known != rhs.known {return false}
     if lhs.heirs != rhs.heirs {return false}
     if lhs.baseTimeNs != rhs.baseTimeNs {return false}
-    if lhs.agents != rhs.agents {return false}
     if lhs.isTakeOver != rhs.isTakeOver {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
@@ -5954,7 +5914,7 @@ nonisolated extension PeerNodeCatalogRequest: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeCatalog"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}found\0\u{1}node\0\u{1}services\0\u{1}checks\0\u{1}digest\0\u{3}recent_checks\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}found\0\u{1}node\0\u{1}services\0\u{1}checks\0\u{1}digest\0\u{c}\u{6}\u{1}")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -5967,7 +5927,6 @@ nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 3: try { try decoder.decodeRepeatedMessageField(value: &self.services) }()
       case 4: try { try decoder.decodeRepeatedMessageField(value: &self.checks) }()
       case 5: try { try decoder.decodeSingularBytesField(value: &self.digest) }()
-      case 6: try { try decoder.decodeRepeatedStringField(value: &self.recentChecks) }()
       default: break
       }
     }
@@ -5993,9 +5952,6 @@ nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.digest.isEmpty {
       try visitor.visitSingularBytesField(value: self.digest, fieldNumber: 5)
     }
-    if !self.recentChecks.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.recentChecks, fieldNumber: 6)
-    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -6005,7 +5961,6 @@ nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.services != rhs.services {return false}
     if lhs.checks != rhs.checks {return false}
     if lhs.digest != rhs.digest {return false}
-    if lhs.recentChecks != rhs.recentChecks {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -4,6 +4,7 @@ import Cryptography
 import Federation
 import NIOSSL
 import Registry
+import Succession
 import Units
 
 /// What a cluster tells a peer about itself.
@@ -19,7 +20,8 @@ public struct PeerFacts: Codable, Sendable, Equatable {
 
     /// Bounds what a peer can put into the log.
     var isWellFormed: Bool {
-        self.link.isWellFormed && self.link.servers.isEmpty && Place.isPeerName(self.link.id)
+        self.link.isWellFormed && self.link.servers.isEmpty && self.link.home == nil
+            && Place.isPeerName(self.link.id)
             && self.storedPins.count <= 2 && self.storedPins.allSatisfy { $0.utf8.count <= 64 }
     }
 

@@ -3,6 +3,7 @@ import ClusterAPI
 import Federation
 import MeshCA
 import Registry
+import Succession
 import Transport
 import Units
 
@@ -24,6 +25,10 @@ public struct PeeringRecord: Codable, Sendable, Equatable {
     /// Nil until the token is used.
     private(set) var link: Link?
     private(set) var storedPins: [String] = []
+    /// Which of the clusters with the peer's key is in use, and which ones this side returns to. See `LinkHome`.
+    private(set) var home: HomeCluster.Stored?
+    /// Where a dialer calls the latter.
+    private(set) var formerAddresses: [String]?
     private(set) var unused: Invitation?
     private(set) var used: Invitation?
     // `PeerBundle` reads these three.
@@ -120,7 +125,22 @@ public struct PeeringRecord: Codable, Sendable, Equatable {
                     + "Outside a federation, serai connect ca rotate -new-trust-domain gives one of them its own")
         }
         (self.link, self.peerID, self.isClosed, self.isEnded) = (facts.link, facts.link.id, false, false)
+        (self.home, self.formerAddresses) = (nil, nil)
         self.learn(facts, in: registry)
+    }
+
+    var followsCopy: Bool { self.home?.formers.isEmpty == false }
+
+    /// Call it before `learn`, which replaces the addresses.
+    mutating func follow(_ home: HomeCluster.Stored?) {
+        let hasMoved: Bool = home?.present?.history != self.home?.present?.history
+        self.home = home
+        if !self.followsCopy {
+            self.formerAddresses = nil
+        } else if hasMoved, self.dials, let link = self.link {
+            let older: [String] = (self.formerAddresses ?? []).filter { !link.addresses.contains($0) }
+            self.formerAddresses = Array((older + link.addresses).suffix(Link.addressesMax))
+        }
     }
 
     /// A server that lags behind can't bring back a replaced key.

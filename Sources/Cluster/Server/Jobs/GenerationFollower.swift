@@ -14,15 +14,15 @@ struct GenerationFollower: ServerJob {
         self.server.generations.observe { news.continuation.yield() }
         news.continuation.yield()
         var stored: Generation? = self.server.newestGenerationAtStart
-        var (hasHalted, rival): (Bool, Generation?) = (self.server.isSupersededAtStart, nil)
+        var hasHalted: Bool = self.server.isSupersededAtStart
         for await _ in news.stream {
             let successor = self.server.generations.successor
-            if let heard = self.server.generations.rival, heard != exchange(&rival, with: heard) {
-                self.server.logger.warning(
-                    "this cluster has kept serving, and ignores \(heard). If that cluster runs, serai doctor says what to do"
-                )
+            if hasHalted, successor == nil, let own = self.server.generations.own {
+                guard await self.store(own) else { continue }
+                self.server.logger.notice("this server goes on again after \(own)")
+                self.server.restart {}
+                return
             }
-            if hasHalted, successor == nil { return await self.resume() }
             hasHalted = successor != nil
             if let successor { self.server.halt(for: successor) }
             if let newest = self.server.generations.newest, newest != stored {
@@ -50,22 +50,9 @@ struct GenerationFollower: ServerJob {
         }
     }
 
-    /// The other members have kept serving while this server was down.
-    private func resume() async {
-        do {
-            try await self.server.files.run { [server] in
-                try server.generationFiles.write(server.generations.served)
-                try server.generationFiles.remove(.newest)
-            }
-            self.server.restart {}
-        } catch {
-            self.server.logger.error("this server can't serve again", metadata: ["reason": "\(error)"])
-        }
-    }
-
     private func store(_ newest: Generation) async -> Bool {
         do {
-            let isInherited: Bool = newest.isRestore && newest == self.server.generations.own
+            let isInherited: Bool = !newest.isRecovery && newest == self.server.generations.own
             try await self.server.files.run {
                 // In the other order, a crash would leave an heir superseded.
                 if isInherited { try self.server.generationFiles.write(newest, to: .log) }

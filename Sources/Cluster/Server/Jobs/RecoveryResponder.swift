@@ -54,6 +54,8 @@ struct RecoveryResponder: RepeatedJob {
         case nil: answer = .failed("the server does not know this request: use the program of its version")
         }
         if let answer { try? await self.server.files.run { file.give(answer) } }
+        guard case .takeOver(_, isConfirmed: true) = request, self.server.generations.successor != nil else { return }
+        do { try await self.server.obeyOwnTakeOver() } catch { self.server.note(error, ofJob: "RecoveryResponder") }
     }
 
     /// If all peers of a removed server were replaced, only `retry_join` leads to the cluster.

@@ -216,7 +216,7 @@ struct RaftRejoin: AsyncParsableCommand {
             throw CommandFailure(
                 "Error! This server knows of no recovery after its log. Nothing was changed. If there was one, start this "
                     + "server, let it reach the recovered one, and try again. If the cluster's key was replaced since, it needs a new "
-                    + "join token first: its log says how. If it logs that it has kept serving, stop it, and try again."
+                    + "join token first: its log says how. After a restore, run serai operator raft take-over there first."
             )
         }
         try await server.demandRecovery(mustAnswer: !self.force)

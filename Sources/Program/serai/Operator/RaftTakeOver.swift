@@ -5,10 +5,11 @@ import Units
 
 struct RaftTakeOver: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "take-over", abstract: "Keeps this cluster, and stops a second one with the same key",
+        commandName: "take-over", abstract: "Keeps this cluster, and declares another with the same key lost",
         discussion: """
             Run this on a running server of the cluster that you keep, as root or as the owner of its data directory. The \
-            servers of the other cluster stop serving and keep their data. Its client agents move here.
+            servers of the other cluster stop serving and keep their data. Its client agents move here. After a restore into \
+            new servers, the other cluster is that of the backup. On a server that has stopped, the command takes that back.
 
             Without -confirm, this command only lists the servers of both clusters.
             """)

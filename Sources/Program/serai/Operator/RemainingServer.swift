@@ -200,7 +200,7 @@ struct RemainingServer {
 
     /// Each call has a gate of its own, so that no server hears of the generation from this command.
     private func hasLeader(in generation: Generation, as credentials: NodeCredentials) async throws -> Bool {
-        for member in [generation.survivor] + generation.former where member.id != credentials.identity.nodeID {
+        for member in [generation.survivor] + generation.lost where member.id != credentials.identity.nodeID {
             let gate = GenerationGate()
             let survey: Survey = try await self.survey(of: [member.address], as: credentials, gate)
             if gate.newest == generation, survey.servers.contains(where: { $0.leader != 0 }) { return true }
@@ -209,14 +209,14 @@ struct RemainingServer {
     }
 
     private func demandServer(of generation: Generation, as credentials: NodeCredentials) async throws {
-        let addresses: [String] = ([generation.survivor] + generation.former).map(\.address)
+        let addresses: [String] = ([generation.survivor] + generation.lost).map(\.address)
         let survey: Survey = try await self.survey(of: addresses, as: credentials, GenerationGate(newest: generation))
         guard survey.servers.isEmpty, survey.refusing == survey.outdated else { return }
         throw CommandFailure(
             """
             Error! No reachable server continues from \(generation), so this log may be the last one. Nothing was changed.
             Start \(generation.survivor.name), and try again. If that cluster runs at other addresses, use -force.
-            If it is lost, stop all servers, and run serai operator raft recover with -force on one of them.
+            If it is lost, run serai operator raft take-over here. Without a quorum, stop all servers, and run serai operator raft recover with -force on one of them.
             """)
     }
 
@@ -248,7 +248,7 @@ struct RemainingServer {
             own: try files.read(.log, of: own.cluster), newest: try files.read(.newest, of: own.cluster), follows: false
         )
         let addresses = own.members.filter { $0.id != own.id }.map(\.address)
-        let former = generations.own?.former.map(\.address) ?? []
+        let former = generations.own?.lost.map(\.address) ?? []
         self.situation.survey = try await self.survey(of: addresses + former, as: credentials, generations)
         self.successor = generations.successor
         self.situation.successor = self.successor?.description

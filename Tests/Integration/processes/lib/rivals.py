@@ -2,13 +2,14 @@
 
 import contextlib
 import pathlib
+import shlex
 import sys
 from collections.abc import Iterator, Sequence
 from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "cluster/lib"))
 
-from harness import Cluster, Node, eventually, run
+from harness import SERAI, Cluster, Node, eventually, run
 
 
 def addresses(servers: Sequence[Node]) -> list[str]:
@@ -43,6 +44,12 @@ def add_agent(cluster: Cluster, servers: Sequence[Node], **config: Any) -> Node:
     agent.config |= {"retry_join": addresses(servers), **config}
     agent.start()
     return agent
+
+
+def take_over(printed: str) -> str:
+    """Runs the command that a restore into new servers has printed."""
+    (command,) = (line for line in printed.splitlines() if line.startswith("  serai operator raft take-over"))
+    return run(SERAI, *shlex.split(command)[1:]).stdout
 
 
 def side(node: Node) -> object:

@@ -1,5 +1,5 @@
-import AgentLink
 import Protocol
+import Succession
 import Testing
 
 /// The agent's own cluster began at second 1,000, and granted its last lease at second 2,000.
@@ -13,6 +13,10 @@ struct HomeClusterTests {
         var isAccepted = false
         var servers = ["x", "y", "z"]
         var datacenter = "eu"
+        var lost: [String] = []
+        var original: [String] = []
+
+        private static func id(_ name: String) -> UInt64 { UInt64(name.utf8.first ?? 0) }
 
         func cluster(at time: UInt64) -> PeerCluster {
             var cluster = PeerCluster()
@@ -21,6 +25,12 @@ struct HomeClusterTests {
             )
             (cluster.isLed, cluster.isEmpty, cluster.datacenter) = (true, self.isEmpty, self.datacenter)
             (cluster.isUnrestored, cluster.isAccepted) = (self.isUnrestored, self.isAccepted)
+            (cluster.lost, cluster.original) = (self.lost.map(Self.id), self.original.map(Self.id))
+            for name in self.servers {
+                var member = PeerMember()
+                member.id = Self.id(name)
+                cluster.members.append(member)
+            }
             return cluster
         }
 
@@ -33,8 +43,10 @@ struct HomeClusterTests {
     static let offers: [(String, Offer, wait: UInt64, returns: Bool)] = [
         ("a restore in place", Offer(began: 1500, servers: own.servers), 0, false),
         ("a foreign backup in place", Offer(founding: 2, began: 1500, servers: own.servers), 0, false),
-        ("a recovery", Offer(began: 2000, servers: ["a"]), 3, false),
-        ("a restore into new servers", Offer(began: 2000), 3, false),
+        ("a recovery", Offer(began: 2000, servers: ["a"], lost: ["b", "c"]), 3, false),
+        ("a restore into new servers", Offer(began: 2000, original: own.servers), 3, true),
+        ("the same after a take-over", Offer(began: 2000, lost: own.servers), 3, false),
+        ("the same with a backup of servers that were replaced since", Offer(began: 2000, lost: ["q"]), 3, false),
         ("a drill", Offer(began: 1500), 60, true),
         ("production, for the agent of a drill", Offer(began: 10), 10, true),
         ("a second cluster with a foreign backup", Offer(founding: 2, began: 1500), 60, true),
@@ -81,7 +93,7 @@ struct HomeClusterTests {
             #expect(home.judge(offer.cluster(at: year), servers: servers, at: year * 1_000_000_000) == .empty)
             offer.isAccepted = true
             let isTaken = offer.isTaken(by: &home, at: year)
-            #expect(verdicts == [.empty, .empty] && isTaken && home.stored.former == nil)
+            #expect(verdicts == [.empty, .empty] && isTaken && home.stored.formers.isEmpty)
         }
     }
 
@@ -91,6 +103,15 @@ struct HomeClusterTests {
             home.noteSuperseded(address)
             return Offer(began: 1500).isTaken(by: &home, at: 2000)
         }
-        #expect(taken == [false, true] && home.stored.former == nil)
+        #expect(taken == [false, true] && home.stored.formers.isEmpty)
+    }
+
+    @Test func anAgentReturnsAfterYearsAndNeverToACopy() {
+        var home = self.settled()
+        let (copy, year) = (Offer(began: 2000, original: Self.own.servers), UInt64(365 * 86_400))
+        let uses = [copy, copy, Self.own, copy].enumerated().map { step, offer in
+            offer.isTaken(by: &home, at: 2100 + (step == 0 ? 0 : year))
+        }
+        #expect(uses == [true, true, true, false] && home.stored.formers.isEmpty)
     }
 }
