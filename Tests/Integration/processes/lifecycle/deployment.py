@@ -5,12 +5,14 @@ import itertools
 import json
 import pathlib
 import random
+import struct
 import threading
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 import backups
+from doctor import shim
 from harness import PRODUCTION, SERAI, Instance, Node, Setting, Token, eventually, find_envoy, free_port, run
 from harness.machines import AGENT, Machine, MachineMesh, Machines, as_user
 from workloads import Signer
@@ -32,6 +34,8 @@ class Host(Machine):
     def __init__(self, folder: pathlib.Path, config: dict[str, Any], operator: Token, hosts: Sequence[str]) -> None:
         super().__init__(folder, config, operator, hosts)
         self.host_name, self.installed = self.name, SERAI
+        #: The variables of the environment that let `Deployment.move_clocks` reach this node.
+        self.clock: list[str] = []
         self.join_token = folder / "join.token"
         self.config["join_token_file"] = str(self.join_token)
         folder.mkdir()
@@ -43,7 +47,7 @@ class Host(Machine):
 
     def start(self, *, wait: bool = True) -> None:
         named = ["unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', self.host_name]
-        self.program = [*named, *as_user(AGENT), self.installed]
+        self.program = [*named, *as_user(AGENT), "env", *self.clock, self.installed]
         super().start(wait=wait)
         if wait:
             eventually(lambda: self.ask("/v1/agent/ready"), lambda response: response.ok, what=f"{self} is ready")
@@ -176,6 +180,11 @@ class Deployment(Machines):
         host.installed = self.program
         if role == "server":
             host.config |= backups.into(self.store, "2s", RETAIN)
+            clock = self.folder / "clock"
+            if not clock.exists():
+                clock.write_bytes(bytes(8))
+                shim("clock", self.folder)
+            host.clock = [f"LD_PRELOAD={clock}.so", f"CLOCK_CONTROL={clock}"]
         self.give_token(host)
         self.hosts.append(host)
         return host
@@ -214,6 +223,11 @@ class Deployment(Machines):
         start_together(new)
         for host in new:
             host.join_token.unlink()
+
+    def move_clocks(self, seconds: int) -> None:
+        """The wall clocks of all servers are then so far ahead."""
+        with (self.folder / "clock").open("r+b") as file:
+            file.write(struct.pack("q", seconds))
 
     def some_server(self) -> Host:
         """The leader half of the time. The seed decides that, although it can't decide an election."""

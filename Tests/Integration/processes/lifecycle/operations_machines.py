@@ -1,5 +1,7 @@
 """Restarts, replacements and moves, as in docs/guides/operations.md and upgrading.md."""
 
+import time
+
 from harness import SERAI, eventually, find_previous, run
 
 from . import links
@@ -78,6 +80,24 @@ def replace_failed_server(site: Deployment) -> None:
     """The old server fails first. Autopilot must remove it."""
     site.destroy(site.some_server())
     site.join_servers(1)
+
+
+@operation(writes=FAILOVER)
+def replace_servers_slowly(site: Deployment) -> None:
+    """All new servers come first, and the old ones stop six minutes apart. A reboot then keeps the quorum."""
+    old = list(site.servers)
+    site.join_servers(len(old))
+    for number, server in enumerate(old, start=1):
+        site.move_clocks(360 * number)
+        time.sleep(3)
+        server.stop()
+        site.destroy(server)
+    site.move_clocks(0)
+    site.wait_for_voters()
+    rebooted = site.some_server()
+    rebooted.stop()
+    eventually(lambda: site.agent(1).put("/v1/kv/replaced"))
+    rebooted.start()
 
 
 @operation(writes=FAILOVER, logs=REMOVED)

@@ -2,12 +2,14 @@
 
 import pathlib
 import shutil
+import signal
 import time
 from collections.abc import Sequence
 
 import backups
 from harness import Node, eventually, stays
 from newcomers import catalog_id
+from rivals import take_over
 
 from . import links
 from .deployment import RETAIN, Deployment, Host, firewall, start_together
@@ -33,10 +35,12 @@ def move_on(site: Deployment) -> None:
     site.checks["fence"]()
 
 
-def restore(node: Node, backup: pathlib.Path) -> None:
+def restore(node: Node, backup: pathlib.Path) -> str:
+    """Returns what the command advises."""
     eventually(lambda: node.get("/v1/acl/token/self"), what="the management token exists")
-    node.serai("snapshot", "restore", backup)
+    printed = node.serai("snapshot", "restore", backup).stderr
     assert node.ask("/v1/kv/after-backup").status == 404
+    return printed
 
 
 @operation()
@@ -73,13 +77,13 @@ def rebuild(site: Deployment, *, closed_to: Sequence[Node]) -> None:
         if not closed_to:
             # The agents give up the silent servers, and meet the empty ones.
             time.sleep(10)
-        restore(new[0], backup)
+        take_over(restore(new[0], backup))
     for server in new:
         server.join_token.unlink()
     links.resume(site)
 
 
-@operation(writes=90, far_calls=SUSPENDED, logs=("ACL not found", "shows no history yet"))
+@operation(writes=90, far_calls=SUSPENDED, logs=("ACL not found",))
 def restore_into_new_servers(site: Deployment) -> None:
     """The agents reach the servers while those are empty, and know no token."""
     rebuild(site, closed_to=[])
@@ -159,6 +163,31 @@ def undeclared_drill(site: Deployment) -> None:
     assert fewest >= RETAIN, "the drill has deleted backups of production"
     agent.serai("leave")
     site.destroy(agent)
+    site.agent(1).delete("/v1/kv/after-backup")
+
+
+@operation(writes=30, far_calls=15, logs=("two clusters with the same key",))
+def undeclared_drill_reaches_sites(site: Deployment) -> None:
+    """Its operator follows the guide, and resumes links and peerings. Production then hangs for five seconds."""
+    server = site.add_guest("server")
+    server.config |= {"bootstrap_expect": 1, "retry_join": [server.host]}
+    backup = next_backup(site)
+    server.start()
+    assert "still run" in restore(server, backup)
+    if site.linked:
+        server.serai("datacenter", "resume", site.linked)
+    for peering in server.get("/v1/peerings"):
+        server.serai("peering", "resume", "-name", peering["Name"])
+    time.sleep(3)
+    for number, seconds in ((signal.SIGSTOP, 5), (signal.SIGCONT, 0)):
+        for one in site.servers:
+            one.send(number)
+        time.sleep(seconds)
+    eventually(lambda: production_serves(site))
+    if site.linked:
+        far = site.linked.agent(1)
+        eventually(lambda: far.get(f"/v1/kv/after-backup?dc={site.datacenter}"))
+    site.destroy(server)
     site.agent(1).delete("/v1/kv/after-backup")
 
 
