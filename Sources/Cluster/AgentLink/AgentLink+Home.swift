@@ -135,7 +135,7 @@ extension HomeCluster.Stored {
             (known.began, known.lastLease) = (0, known.lastLease / Nanoseconds.seconds(600).rawValue)
             return known
         }
-        return self.formers != other.formers || self.refused != other.refused
+        return self.formers != other.formers
             || rounded(self.present) != rounded(other.present)
     }
 }

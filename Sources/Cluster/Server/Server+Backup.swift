@@ -7,6 +7,7 @@ import Glibc
 import Logging
 import NodeParts
 import Protocol
+import RaftRecovery
 import Registry
 import Storage
 import Synchronization
@@ -194,6 +195,7 @@ extension Server {
         try Self.demandKnownLevel(of: made.state)
         let encoded = try? await self.files.run {
             var state: Registry = made.state.withImportRecord
+            state.noteRestore(over: self.registry, ofCluster: self.clusterID)
             let isIntoNewServers: Bool = self.noteOriginal(in: &state)
             var encoded = EncodedState(
                 hash: state.hashes.restorable, index: state.shownIndex, indexFloor: made.indexFloor,

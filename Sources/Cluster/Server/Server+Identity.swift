@@ -45,7 +45,7 @@ extension Server {
         cluster.lost = own?.lost.map(\.id.rawValue) ?? []
         cluster.original = state.registry.originalServers(besides: members, own).map(\.id.rawValue)
         (cluster.datacenter, cluster.isLed, cluster.isEmpty) = (datacenter, isLed, state.registry.holdsNoData)
-        (cluster.isUnrestored, cluster.isAccepted) = (state.registry.restoreIndex == 0, state.registry.isAccepted)
+        (cluster.isUnrestored, cluster.isAccepted) = (state.registry.isUnrestored, state.registry.isAccepted)
         cluster.founding = state.registry.founding(ofCluster: id)?.rawValue ?? 0
         guard let history = state.registry.history(ofCluster: id) else { return cluster }
         // The log's time stands still during the outage before a recovery.

@@ -39,8 +39,6 @@ public struct HomeCluster: Sendable {
         public var present: Known?
         private var former: Known?
         private var laterFormers: [Known]?
-        /// The founding id of the last cluster that was judged `empty`. A restore of its own backup brings it no data.
-        public var refused: UInt64?
 
         public init() {}
 
@@ -120,12 +118,7 @@ public struct HomeCluster: Sendable {
         }
         if !isRelated, !present.isEmpty {
             // Programs may write there before the restore.
-            let lacksData: Bool =
-                cluster.isEmpty || !isOlder && (cluster.isUnrestored || offered.founding == self.stored.refused)
-            if lacksData, !cluster.isAccepted {
-                if offered.founding != 0 { self.stored.refused = offered.founding }
-                return .empty
-            }
+            if cluster.isEmpty || !isOlder && cluster.isUnrestored, !cluster.isAccepted { return .empty }
             if cluster.isAccepted, !isOlder {
                 self.stored.formers = []
                 return .use

@@ -20,12 +20,14 @@ public struct HistoryID: Sendable, Hashable, CustomStringConvertible {
 // and eight before those may be the founding id.
 extension Registry {
     static let historyKind: String = "history"
+    /// The kind of the documents that say where a cluster's data come from.
+    public static let foundingKind: String = "founding"
 
     /// The index of the last restore; 0 if there was none.
     public var restoreIndex: UInt64 { self.tableIndexes.restore }
 
     /// With this document, an operator says that the cluster was founded empty on purpose.
-    public static var acceptance: Document { Document(kind: "founding", name: "accepted", body: []) }
+    public static var acceptance: Document { Document(kind: Self.foundingKind, name: "accepted", body: []) }
 
     public var isAccepted: Bool { self.documents.contains(documentKey(Self.acceptance.kind, Self.acceptance.name)) }
 

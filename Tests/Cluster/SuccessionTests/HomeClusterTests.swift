@@ -88,9 +88,6 @@ struct HomeClusterTests {
             let verdicts = [2100, year].map {
                 home.judge(offer.cluster(at: $0), servers: servers, at: $0 * 1_000_000_000)
             }
-            // The restore of their own backup, which has what programs have written.
-            (offer.history, offer.isEmpty, offer.isUnrestored) = (3, false, false)
-            #expect(home.judge(offer.cluster(at: year), servers: servers, at: year * 1_000_000_000) == .empty)
             offer.isAccepted = true
             let isTaken = offer.isTaken(by: &home, at: year)
             #expect(verdicts == [.empty, .empty] && isTaken && home.stored.formers.isEmpty)

@@ -16,6 +16,7 @@ EXCUSED = {
     ],
     "the traffic checks that a write is applied once": ["dedup_clients", "dedup_results"],
     "only an operation writes it, and remove_and_replace_server uses it": ["revoked_nodes"],
+    "only an operation writes it, and restore_into_new_servers uses it": ["founding"],
     "they need Consul": ["migration", "migration-session", "imported-index"],
     "it needs a Vault that fails": ["connect-ca-trouble"],
     "it needs data of version 0.2.0": ["sealing"],
