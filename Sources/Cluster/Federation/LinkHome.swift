@@ -12,6 +12,9 @@ public struct FarHistory: Codable, Sendable, Equatable {
     var lost: [UInt64]?
     var original: [UInt64]?
 
+    /// True for a restored copy whose original no operator has declared lost.
+    public var isCopy: Bool { self.original?.isEmpty == false }
+
     public init(_ cluster: PeerCluster) {
         (self.founding, self.history, self.ageNs) = (cluster.founding, cluster.history, cluster.ageNs)
         (self.members, self.lost, self.original) = (cluster.members.map(\.id), cluster.lost, cluster.original)

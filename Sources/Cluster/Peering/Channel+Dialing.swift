@@ -95,6 +95,7 @@ extension Channel {
         guard self.accepts(history) else {
             throw DialFailure(.declined, "\(address) is a restored copy of the peer: this side waits for the original")
         }
+        if self.hasMoved { self.dial() }
         if own != nil { await self.learn(facts, from: history) }
     }
 

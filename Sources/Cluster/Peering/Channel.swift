@@ -90,7 +90,17 @@ final class Channel: Sendable {
             state.record = record
             state.home.update(record.home, at: SystemClock.now())
         }
-        if record.dials { self.dialer.dial(record.link?.addresses ?? [], formers: record.formerAddresses ?? []) }
+        self.dial()
+    }
+
+    /// True if this server has left the original for a copy. It may be the only one, so that the record does not say so.
+    var hasMoved: Bool { self.with { $0.home.record?.formers.isEmpty == false } }
+
+    func dial() {
+        let record: PeeringRecord = self.record
+        guard record.dials else { return }
+        let addresses: [String] = record.link?.addresses ?? []
+        self.dialer.dial(addresses, formers: record.formerAddresses ?? (self.hasMoved ? addresses : []))
     }
 
     func close(_ reason: ClusterError) {
@@ -105,13 +115,15 @@ final class Channel: Sendable {
     /// False for a restored copy of the peer, while the original may still respond.
     func accepts(_ history: PeerHistory?) -> Bool {
         guard let history else { return true }
-        return self.judge { $0.accepts(history.far, servers: history.servers, hasLeader: history.hasLeader, at: $1) }
+        let servers: [String] = history.servers(isDialed: self.record.dials)
+        return self.judge { $0.accepts(history.far, servers: servers, hasLeader: history.hasLeader, at: $1) }
     }
 
     /// False for a restored copy of the peer, until an operator has declared the original lost.
     func obeysDeletion(by history: PeerHistory?) -> Bool {
         guard let history else { return true }
-        return self.judge { $0.isFinal(history.far, servers: history.servers, at: $1) }
+        let servers: [String] = history.servers(isDialed: self.record.dials)
+        return self.judge { $0.isFinal(history.far, servers: servers, at: $1) }
     }
 
     private func judge(_ question: (inout LinkHome, Instant) -> Bool) -> Bool {

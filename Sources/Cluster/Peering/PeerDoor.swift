@@ -146,7 +146,7 @@ public struct PeerDoor: LinkHandler {
                     let isObeyed: Bool =
                         self.channel(of: peer)?.obeysDeletion(by: history)
                         ?? LinkHome(record.home, at: SystemClock.now())
-                        .isFinal(history.far, servers: history.servers, at: SystemClock.now())
+                        .isFinal(history.far, servers: history.servers(isDialed: false), at: SystemClock.now())
                     guard isObeyed else { throw Self.copyRefused }
                 }
                 let deleted: String = .init(decoding: request.body.prefix(64), as: UTF8.self)

@@ -4,7 +4,6 @@
 import shutil
 import time
 
-import advice
 import doctor
 import pytest
 from harness import PRODUCTION, SERAI, Cluster, eventually, run, stays

@@ -14,6 +14,7 @@ from datacenters import Datacenter, Line, gauge, running
 from harness import Token, eventually, stays
 from harness.names import NO_SUCH_NAME, SERVER_FAILURE
 from rivals import found as found_cluster
+from rivals import take_over
 from terminal import Terminal
 
 GUIDE = pages.read("docs/guides/peering.md")
@@ -322,9 +323,12 @@ def test_a_deletion_during_a_rebuild_reaches_the_acceptor(strangers, folder, ste
     eventually(lambda: server.get("/v1/peerings") == [])
     if own is east:
         west.any_server().delete("/v1/peering/east")
-    server.serai("snapshot", "restore", folder / "backup")
+    printed = server.serai("snapshot", "restore", folder / "backup").stderr
     if own is west:
         server.delete("/v1/peering/east")
+        # A test cluster may have the same addresses in another network.
+        stays(lambda: "has deleted" not in str(east.any_server().get("/v1/peering/west")), seconds=5)
+        take_over(printed)
     own.start()
     eventually(lambda: east.any_server().get("/v1/peering/west")["Problem"], lambda text: "has deleted" in text)
 

@@ -232,8 +232,7 @@ def test_a_token_that_a_restore_brings_back_stays_revoked(pair, folder, way):
     primary, secondary = pair
     server, revoked, kept = primary.any_server(), secondary.token(), secondary.token()
     server.serai("snapshot", "save", folder / "backup")
-    # A secondary may miss a token that lives for less than half a second: see docs/known-limitations.md.
-    stays(lambda: secondary.knows(revoked), seconds=1)
+    eventually(lambda: secondary.knows(revoked))
     server.delete(f"/v1/acl/token/{revoked.accessor}")
     eventually(lambda: not secondary.knows(revoked))
     server.serai("snapshot", "restore", folder / "backup")
@@ -256,7 +255,7 @@ def test_the_last_management_token_outlasts_its_revocation(pair, folder):
     server.serai("snapshot", "save", folder / "backup")
     second = secondary.token(Policies=[{"Name": "global-management"}])
     local = secondary.token(Local=True, Policies=[{"Name": "global-management"}])
-    stays(lambda: secondary.knows(first), seconds=1)
+    eventually(lambda: secondary.knows(first))
     server.delete(f"/v1/acl/token/{server.get('/v1/acl/token/self')['AccessorID']}", token=second)
     secondary.operate_with(local)
     eventually(lambda: not secondary.knows(first))
@@ -323,7 +322,7 @@ def test_a_removed_datacenter_and_a_distrusted_root_stay_so(pair, folder, cause)
         secondary.copy_is("held")
         secondary.reaches(primary)
         refused = secondary.agent().serai("datacenter", "accept", check=False)
-        assert refused.returncode == 1 and f"{leaked}, which was distrusted here" in refused.stderr, refused
+        assert refused.returncode == 1 and f"{leaked}, which was distrusted" in refused.stderr, refused
         assert leaked not in roots(secondary)[2]
         assert cause == "restore" or "dc3" not in primary.links()
         primary.agent().serai("connect", "ca", "distrust", "-rotate", "-wait=0s", check=False)

@@ -8,7 +8,7 @@ import doctor
 import pages
 import pytest
 from backups import into
-from harness import PRODUCTION, SERAI, Cluster, Load, Setting, eventually, run, stays
+from harness import PRODUCTION, SERAI, Cluster, Load, Setting, eventually, run
 from rivals import add_agent, addresses, found, side, take_over, walled
 from terminal import Terminal
 

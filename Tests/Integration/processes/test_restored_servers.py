@@ -79,7 +79,7 @@ def test_an_exercise_does_not_stop_the_real_servers(cluster, is_reachable):
     for server in [] if is_reachable else old:
         server.kill()
     new, printed = restore_into_new_servers(cluster)
-    assert ("the servers of the backup still run" in printed, "take-over" in printed) == (is_reachable, not is_reachable)
+    assert ("the servers of the backup still run" in printed) == is_reachable == ("take-over" not in printed)
     if not is_reachable:
         agent = cluster.agent()
         agent.kill()

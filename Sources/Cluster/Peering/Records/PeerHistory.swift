@@ -28,6 +28,9 @@ struct PeerHistory: Codable, Sendable {
         self = history
     }
 
+    /// A copy in another network may have the addresses of its original, and call from there.
+    func servers(isDialed: Bool) -> [String] { self.far.isCopy && !isDialed ? [] : self.servers }
+
     var headers: [PeerHeader] { [PeerHeader(Self.headerName, String(decoding: LinkJSON.bytes(self), as: UTF8.self))] }
 
     func attached(to request: PeerRequest) -> PeerRequest {

@@ -191,6 +191,7 @@ public struct PeeringRecord: Codable, Sendable, Equatable {
         if self.isEnded, !self.dials { throw .refused(.conflict, "\(Self.repair): the peer has deleted the peering") }
         guard self.link != nil else { throw .refused(.conflict, "\(Self.repair): the peering was never established") }
         (self.isClosed, self.isEnded, self.unused, self.trustDomain, self.roots) = (false, false, nil, "", [])
+        (self.home, self.formerAddresses) = (nil, nil)
     }
 
     private func others(in registry: Registry) -> [PeeringRecord] {
