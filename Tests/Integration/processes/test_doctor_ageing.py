@@ -153,7 +153,7 @@ def test_join_tokens_that_end_soon(folder):
         assert not ending()
 
         set_clock(server, 21 * DAY)
-        finding = doctor.finds(server, code, first, of_agents, Summary="6 days", Command="-role agent")
+        finding = doctor.finds(server, "join-token-expiring", first, of_agents, Summary="6 days", Command="-role agent")
         assert set(finding["Subjects"]) == {first, of_agents}
         assert advice.follow(cluster, server, finding).startswith("serai-agent-")
         assert ending() == {first}

@@ -92,8 +92,9 @@ def replace_servers_slowly(site: Deployment) -> None:
         time.sleep(3)
         server.stop()
         site.destroy(server)
+        # Autopilot's wait for a dead server does not go by the wall clock.
+        site.wait_for_voters()
     site.move_clocks(0)
-    site.wait_for_voters()
     rebooted = site.some_server()
     rebooted.stop()
     eventually(lambda: site.agent(1).put("/v1/kv/replaced"))
