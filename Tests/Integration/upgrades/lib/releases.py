@@ -46,10 +46,13 @@ def is_corrected(path: str, difference: str) -> bool:
 
 
 def is_new_version(node: Node, path: str, difference: str) -> bool:
-    """A node writes its new version into its row. That row and the catalog's lists get the index of this write."""
+    """A node writes its new version into its row. That row and the catalog's lists get the index of this write.
+
+    So do the services and checks of an agent, which get the name of their writer with it.
+    """
     if written := re.fullmatch(r'.*Meta\.serai-version was ".*", is "(.*)"', difference):
         return bool(written[1] == node.get("/v1/agent/self")["Config"]["SeraiVersion"])
-    row = r"\.body\[\d+\]" if path == "/v1/catalog/nodes" else r"\.body(?:\[\d+\])?\.Node"
+    row = r"\.body(?:\[\d+\])?(?:\.Node|\.Service|\.Services\.[\w-]+|\.Checks\[\d+\])?"
     moved = re.fullmatch(rf"(?:\.index|{row}\.ModifyIndex) was (\d+), is (\d+)", difference)
     if not moved or not path.startswith(("/v1/catalog/", "/v1/health/")):
         return False
