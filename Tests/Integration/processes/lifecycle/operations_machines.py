@@ -82,9 +82,11 @@ def replace_failed_server(site: Deployment) -> None:
     site.join_servers(1)
 
 
-@operation(writes=FAILOVER)
+@operation(writes=FAILOVER, logs=REMOVED)
 def replace_servers_slowly(site: Deployment) -> None:
     """All new servers come first, and the old ones stop six minutes apart. A reboot then keeps the quorum."""
+    if len(site.servers) == 5:
+        shrink(site)
     old = list(site.servers)
     site.join_servers(len(old))
     for number, server in enumerate(old, start=1):
@@ -92,8 +94,9 @@ def replace_servers_slowly(site: Deployment) -> None:
         time.sleep(3)
         server.stop()
         site.destroy(server)
-        # Autopilot's wait for a dead server does not go by the wall clock.
-        site.wait_for_voters()
+        # Autopilot's wait for a dead server does not go by the wall clock. Five voters shrink only if two are dead.
+        if len(site.servers) != 4:
+            site.wait_for_voters()
     site.move_clocks(0)
     rebooted = site.some_server()
     rebooted.stop()
