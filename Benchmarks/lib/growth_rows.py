@@ -458,7 +458,8 @@ WITHOUT_ROW = {
     r"\S+ /v1/(operator|internal)/migration.*": "need a Consul",
     r"\S+ /v1/(peering.*|(ex|im)ported-services)": "need a peer",
     r"\S+ /v1/operator/(datacenter/|join-token|shut-out).*": "rare, and read a bounded table",
-    r"GET /v1/(event/list|internal/events)|\S+ /v1/internal/(traffic|removals|acl/(uses|dry-run))": "bounded tables",
+    r"GET /v1/(event/list|internal/events)|\S+ /v1/internal/(traffic|removals|acl/(uses|dry-run))"
+    r"|\S+ /v1/(internal|connect|agent/connect)/calls.*": "bounded tables",
     r"\S+ /v1/(agent/connect/(authorize|rules/\*)|acl/oidc/.*|internal/acl/(authorize|explain|outdated))"
     r"|GET /v1/internal/ui/(login|oidc-auth)-methods|POST /v1/discovery-chain/\*": "the same queries as other rows",
     r"\S+ /v1/(operator|internal)/doctor": "measures servers and links for a fixed time",

@@ -176,6 +176,14 @@ groups:
 
   - name: serai-mesh
     rules:
+      # The leader has waited already, so there is no `for`. A new leader needs about 25 s to find the pair again.
+      - alert: SeraiMeshPairFailing
+        expr: max by (job, datacenter, source, destination, subset, cause) (max_over_time(serai_mesh_failing[1m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The calls of {{ $labels.source }} to {{ $labels.destination }} keep failing: {{ $labels.cause }}."
+          action: Run `serai doctor`. It names the cause, and the change that came before it.
+
       - alert: SeraiMeshCallsFailing
         expr: >-
           sum by (job, datacenter, destination) (rate(serai_mesh_failures_total[2m]))

@@ -504,6 +504,31 @@ tests:
               summary: Changes of tokens and config entries do not arrive from the primary datacenter.
               action: Run `serai datacenter list` for the reason. If the copy is held, see `serai datacenter accept -dry-run`.
 
+  # It fires with the first sample, and lasts while another server becomes the leader.
+  - interval: 15s
+    input_series:
+      - series: serai_mesh_failing{job="serai", instance="s1", source="web", destination="api", cause="denied"}
+        values: _x8 1x2 stale
+      - series: serai_mesh_failing{job="serai", instance="s2", source="web", destination="api", cause="denied"}
+        values: _x13 1x3 stale
+    alert_rule_test:
+      - {alertname: SeraiMeshPairFailing, eval_time: 1m, exp_alerts: []}
+      - alertname: SeraiMeshPairFailing
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: serai, source: web, destination: api, cause: denied, severity: warning}
+            exp_annotations:
+              summary: "The calls of web to api keep failing: denied."
+              action: Run `serai doctor`. It names the cause, and the change that came before it.
+      - alertname: SeraiMeshPairFailing
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: serai, source: web, destination: api, cause: denied, severity: warning}
+            exp_annotations:
+              summary: "The calls of web to api keep failing: denied."
+              action: Run `serai doctor`. It names the cause, and the change that came before it.
+      - {alertname: SeraiMeshPairFailing, eval_time: 6m, exp_alerts: []}
+
   # Vault may be sealed for ten minutes.
   - interval: 1m
     input_series:

@@ -1,4 +1,4 @@
-# takes: 30 s
+# takes: 45 s
 # needs: consul, envoy
 """The examples of docs/reference/http-api-examples.md, from the page's text. `differences` compares the responses."""
 
@@ -170,6 +170,16 @@ def test_mesh(cluster, mesh, reader):
     active = reader.example("GET /v1/connect/ca/old-roots")["ActiveRoot"]
     reader.example("DELETE /v1/connect/ca/old-roots")
     assert [root["ID"] for root in cluster.agent().get("/v1/connect/ca/roots")["Roots"]] == [active]
+
+
+def test_calls(cluster, mesh, reader):
+    mesh.allow("web", "api")
+    mesh.service("api", cluster.agent())
+    mesh.healthy("api")
+    mesh.service("web", cluster.agent(), upstreams=["api"]).reaches("api")
+    reader.example("GET /v1/connect/calls")
+    reader.example("POST /v1/connect/calls/plan")
+    reader.example("POST /v1/agent/connect/calls/*")
 
 
 def test_login(cluster, reader, folder):

@@ -1,4 +1,4 @@
-# takes: 45 s
+# takes: 75 s
 # needs: envoy, jq, prometheus
 """A real Prometheus, set up as docs/guides/monitoring.md says, has data for each panel and each alert."""
 
@@ -31,6 +31,8 @@ LABELS = {"consul_source_service", "consul_destination_service", "consul_destina
 NEEDS_VAULT = {"SeraiVaultUnavailable", "serai_mesh_vault_up"}
 #: This exists only during a fault. test_mesh_arrival.py reads it.
 NEEDS_FAULT = {"serai_mesh_proxy_outdated"}
+#: The last test of this file fires this alert, and so needs its metric.
+NEEDS_FAILING_CALLS = {"SeraiMeshPairFailing", "serai_mesh_failing"}
 #: These need a second cluster. test_doctor_datacenters.py reads the metrics.
 NEEDS_LINK = {
     "SeraiDatacenterLinkDown",
@@ -57,7 +59,20 @@ def with_metrics():
 
 
 @pytest.fixture(scope="module")
-def prometheus(cluster, envoy, tmp_path_factory):
+def web(cluster, envoy):
+    with Mesh(cluster, envoy) as mesh:
+        mesh.use_http()
+        mesh.allow("web", "api")
+        mesh.service(
+            "api", cluster.agent(2), respond=lambda call: (500 if call.path == "/bad" else 200, ""), **with_metrics()
+        )
+        caller = mesh.service("web", cluster.agent(1), upstreams=["api"], **with_metrics())
+        caller.reaches("api")
+        yield caller
+
+
+@pytest.fixture(scope="module")
+def prometheus(cluster, web, tmp_path_factory):
     folder = tmp_path_factory.mktemp("prometheus")
     for server in cluster.servers:
         server.config["snapshot_agent"] = {"local_storage": {"path": str(folder / "backups")}}
@@ -66,18 +81,13 @@ def prometheus(cluster, envoy, tmp_path_factory):
     cluster.any_server().put("/v1/catalog/register", {**outside, "NodeMeta": {"external-node": "true"}})
     with terminal_with_promtool(cluster.agent(), folder) as terminal:
         terminal.run(PAGE.block("acl policy create").replacing({"/usr/share/serai/monitoring": MONITORING}).code)
-    with Mesh(cluster, envoy) as mesh:
-        mesh.use_http()
-        mesh.allow("web", "api")
-        mesh.service("api", cluster.agent(2), **with_metrics())
-        web = mesh.service("web", cluster.agent(1), upstreams=["api"], **with_metrics())
-        web.reaches("api")
-        running = Prometheus(folder, cluster.agent())
-        mesh.processes.append(running.process)
-        cluster.processes.append(running.process)
-        writer = cluster.agent()
-        with Load(lambda: web.call("api"), pause=0.3), Load(lambda: writer.ask("/v1/kv/a", "PUT", 1), pause=0.5):
-            yield running
+    running = Prometheus(folder, cluster.agent())
+    cluster.processes.append(running.process)
+    writer = cluster.agent()
+    with Load(lambda: web.call("api"), pause=0.3), Load(lambda: writer.ask("/v1/kv/a", "PUT", 1), pause=0.5):
+        yield running
+    running.process.kill()
+    cluster.processes.remove(running.process)
 
 
 def test_the_alerts_pass_their_tests(cluster, folder):
@@ -92,7 +102,7 @@ def test_an_alert_has_two_tests_a_drill_and_a_row_in_the_guide(alert):
     assert re.search(rf"alertname: {alert}, eval_time: \w+, exp_alerts: \[\]", tests)
     assert re.search(rf"alertname: {alert}\n.*\n.*exp_alerts:\n.*exp_labels", tests)
     drills = tomllib.loads((ROOT / "chaos/scenarios/alerts.toml").read_text())["drill"]
-    assert alert in NEEDS_VAULT.union(NEEDS_LINK, *(drill["alerts"] for drill in drills))
+    assert alert in NEEDS_VAULT.union(NEEDS_LINK, NEEDS_FAILING_CALLS, *(drill["alerts"] for drill in drills))
     assert f"| `{alert}` |" in PAGE.text
 
 
@@ -131,7 +141,7 @@ def test_each_query_of_a_panel_returns_numbers(prometheus, panel):
 def test_each_metric_of_the_alerts_and_panels_exists(prometheus):
     queries = [rule["query"] for rule in prometheus.rules()] + [query for one in PANELS.values() for query in one]
     used = {name for query in queries for name in METRIC.findall(query)} - LABELS - NEEDS_VAULT - NEEDS_LINK
-    used -= NEEDS_FAULT
+    used -= NEEDS_FAULT | NEEDS_FAILING_CALLS
     used |= {"consul_mesh_active_root_ca_expiry", "consul_mesh_active_signing_ca_expiry"}
     assert len(used) > 50
     eventually(lambda: used - set(prometheus.ask("label/__name__/values")), lambda missing: not missing)
@@ -165,3 +175,12 @@ def test_the_metrics_have_the_format_that_prometheus_demands(cluster, prometheus
         done = run(find_prometheus().with_name("promtool"), "check", "metrics", stdin=text, check=False)
         # 3 stands for remarks on the style, such as Consul's names in camel case.
         assert done.returncode in (0, 3), done.stderr
+
+
+def test_calls_that_keep_failing_fire_their_alert(prometheus, web):
+    def firing():
+        return [labels for labels in prometheus.firing() if labels["alertname"] == "SeraiMeshPairFailing"]
+
+    assert not firing()
+    (alert,) = eventually(lambda: web.call("api", "/bad").status == 500 and firing(), seconds=60, pause=0.2)
+    assert (alert["source"], alert["destination"], alert["cause"]) == ("web", "api", "error")
