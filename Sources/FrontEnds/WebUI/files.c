@@ -29,8 +29,14 @@ static const unsigned char access_js[] = {
 static const unsigned char api_js[] = {
 #embed "files/api.js"
 };
+static const unsigned char calls_js[] = {
+#embed "files/calls.js"
+};
 static const unsigned char cluster_js[] = {
 #embed "files/cluster.js"
+};
+static const unsigned char cuts_js[] = {
+#embed "files/cuts.js"
 };
 static const unsigned char datacenters_js[] = {
 #embed "files/datacenters.js"
@@ -143,7 +149,9 @@ static const struct web_ui_file files[] = {
     {"routing.css", CSS, routing_css, sizeof routing_css},
     {"access.js", JS, access_js, sizeof access_js},
     {"api.js", JS, api_js, sizeof api_js},
+    {"calls.js", JS, calls_js, sizeof calls_js},
     {"cluster.js", JS, cluster_js, sizeof cluster_js},
+    {"cuts.js", JS, cuts_js, sizeof cuts_js},
     {"datacenters.js", JS, datacenters_js, sizeof datacenters_js},
     {"dialog.js", JS, dialog_js, sizeof dialog_js},
     {"doctor.js", JS, doctor_js, sizeof doctor_js},

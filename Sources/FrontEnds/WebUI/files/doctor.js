@@ -19,9 +19,12 @@ const most = 30
 let known = { at: 0 }
 let isLooking = false, copied = '', signs, changedAt = 0, redraw = () => {}
 
+/** Looks more often for a while. */
+export function stir() { changedAt = Date.now() }
+
 /** Tells of what a look would notice, such as lost nodes. @param {string} now any text that changes with it */
 export function notice(now) {
-  if (signs !== undefined && signs !== now) changedAt = Date.now()
+  if (signs !== undefined && signs !== now) stir()
   signs = now
 }
 

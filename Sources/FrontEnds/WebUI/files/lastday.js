@@ -6,7 +6,7 @@ import { h } from './dom.js'
 import { moment } from './history.js'
 import { absences } from './lasthour.js'
 import { to, toNode, toService } from './places.js'
-import { clock, span } from './since.js'
+import { clock, span, starts } from './since.js'
 
 const day = 86_400_000, most = 2000
 const states = ['passing', 'warning', 'critical']
@@ -82,7 +82,7 @@ function past(rows, begin, end) {
   }
   const timeOf = row => row.at ??= +new Date(row.Time)
   const keyOf = row => `${row.Kind} ${row.Node} ${row.Name}`
-  const ordered = [...rows].reverse()
+  const waits = starts(rows), ordered = rows.filter(row => !waits.has(row)).reverse()
   for (const row of ordered) {
     // What a check was before its first row, it was from the beginning.
     if (!checks.has(keyOf(row))) set(keyOf(row), row, row.Kind === 'check' ? Math.max(0, states.indexOf(row.Before)) : 0, begin)

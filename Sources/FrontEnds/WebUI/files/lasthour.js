@@ -36,13 +36,13 @@ export function forget() {
   isKnown = false
 }
 
-/** Notes what is new in a list of all services or nodes. True if there is something. @param {string} kind @param {{Name: string}[]} lines */
+/** Notes what is new in a list of all services or nodes. Returns those names, such as "service web". @param {string} kind @param {{Name: string}[]} lines */
 export function arrivals(kind, lines) {
-  const before = listed.get(kind), fresh = before ? lines.filter(line => !before.has(line.Name)) : []
+  const before = listed.get(kind), fresh = before ? lines.filter(line => !before.has(line.Name)).map(line => `${kind} ${line.Name}`) : []
   listed.set(kind, new Set(lines.map(line => line.Name)))
   for (const [name, at] of arrived) if (at < Date.now() - hour) arrived.delete(name)
-  for (const line of fresh) arrived.set(`${kind} ${line.Name}`, Date.now())
-  return fresh.length > 0
+  for (const name of fresh) arrived.set(name, Date.now())
+  return fresh
 }
 
 /**

@@ -13,7 +13,7 @@ import { clock, goOn, isUnsure, note, pause } from './since.js'
 const scripts = {
   now: () => import('./now.js'), services: () => import('./services.js'), service: () => import('./service.js'),
   nodes: () => import('./nodes.js'), node: () => import('./node.js'), keys: () => import('./keys.js'), mesh: () => import('./mesh.js'),
-  cluster: () => import('./cluster.js'), access: () => import('./access.js'),
+  calls: () => import('./calls.js'), cluster: () => import('./cluster.js'), access: () => import('./access.js'),
 }
 /** Those that are here. @type {Record<string, {open: (main: any, signal: AbortSignal, place: any) => any}>} */
 const pages = {}
@@ -73,11 +73,11 @@ function show(signal, position) {
   scrollTo(0, position)
 }
 
-/** All other scripts come later, for when nobody answers any more. */
+/** All other scripts come later, for when nobody answers any more. Calls would have nothing to show then. */
 async function loadOthers() {
   for (const name in scripts) {
     await new Promise(done => (window.requestIdleCallback ?? setTimeout)(done))
-    await load(name).catch(() => {})
+    if (name !== 'calls') await load(name).catch(() => {})
   }
 }
 
@@ -182,14 +182,15 @@ function watchHealth() {
   follow('health/overview', (overview, isFiltered) => {
     heardAt = Date.now()
     const isNew = overview !== state.overview
+    const fresh = isNew ? arrivals('service', overview.Services) : []
     // The journal knows when they came, and when a failure ended.
-    if (isNew && (arrivals('service', overview.Services) || state.overview && (overview.NodeCount !== state.overview.NodeCount || causes(state.overview).length))) hasNews = true
+    if (isNew && (fresh.length || state.overview && (overview.NodeCount !== state.overview.NodeCount || causes(state.overview).length))) hasNews = true
     Object.assign(state, { overview, isFiltered })
     if (isNew) {
       const states = new Map(troubled(overview).map(line => [`service ${line.Name}`, stateOf(line)]))
       for (const node of overview.Nodes) states.set(`node ${node.Name}`, node.Status)
       // Nodes that pass are not in the answer. The journal knows whether one was deregistered.
-      note(states, name => name.startsWith('service ') && overview.Services.some(line => `service ${line.Name}` === name))
+      note(states, name => name.startsWith('service ') && overview.Services.some(line => `service ${line.Name}` === name), new Set(fresh))
       tellNews()
       due()
     } else goOn()

@@ -183,7 +183,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
     if (peerOf(from)) found.push(['A peer needs an intention that names it, and an export.'])
     if (to === '*') return found
     if (overview && !line) found.push([isPartial ? 'Your token sees no service with this name.' : `There is no service ${to} yet.`])
-    else if (sidecars === 0) found.push([link, ' has no sidecar, so the mesh does not protect it: whoever reaches its port may call it.'])
+    else if (sidecars === 0 && !isPartial) found.push([link, ' has no sidecar, so the mesh does not protect it: whoever reaches its port may call it.'])
     if (line && stateOf(line) !== 'passing') found.push([sign(stateOf(line)), ' ', link, `: ${words(line, 'instance')}.`])
     return found
   }
@@ -219,7 +219,22 @@ export function open(main, signal, { pair: [from, to] = [] }) {
     done = undefined
     offer()
     focus('.change button.main')
+    foresee()
   }
+
+  /** Adds to the preview which callers the change stops. If this fails, `save` tells why. */
+  async function foresee() {
+    const mine = change, { isOnly } = mine, [from, to] = pair(), rule = wantedRule()
+    mine.cuts = undefined
+    try {
+      const { view } = await (await import('./cuts.js')).foresee([[to, changed(await entryOf(to), from, to, rule)]])
+      if (mine.isOnly === isOnly) mine.cuts = view
+    } catch { return }
+    draw()
+  }
+
+  /** Asks the reader if the entry would stop callers. */
+  const accepts = async (to, entry, isWanted) => (await import('./cuts.js')).accept([[to, entry]], () => !signal.aborted && isWanted())
 
   /** @returns {import('./intentions.js').Rule|null} the rule that will be written */
   function wantedRule() {
@@ -239,7 +254,7 @@ export function open(main, signal, { pair: [from, to] = [] }) {
     const verb = { allow: 'Allow it', deny: 'Deny it', remove: 'Remove it' }[change.action]
     const value = rule => h('dd', {}, [said(rule)].flat().map(text => h('span', {}, text)))
     const radio = (isOnly, text) => h('label', { class: 'choice' }, h('input', {
-      type: 'radio', name: 'reach', checked: change.isOnly === isOnly, oninput: () => { change.isOnly = isOnly; offer() } }), text)
+      type: 'radio', name: 'reach', checked: change.isOnly === isOnly, oninput: () => { change.isOnly = isOnly; foresee(); offer() } }), text)
     return h('div', { class: 'plan', role: 'group', 'aria-label': 'What will change', key: 'plan', onkeydown: event => {
       if (event.key === 'Escape') { event.preventDefault(); change = undefined; offer(true) }
     } },
@@ -248,13 +263,15 @@ export function open(main, signal, { pair: [from, to] = [] }) {
     h('dl', {}, h('dt', {}, `${from} → ${to} is`), value(before), h('dt', {}, 'and becomes'), value(rule)),
     others.length > 0 && h('p', {}, `This changes the decision for ${many(others.length, 'pair')}: ${few(others)}.`),
     (from === '*' || to === '*') && !others.length && h('p', {}, 'This changes the decision for no service that exists.'),
+    change.cuts?.(),
     change.text && h('p', { role: 'alert' }, change.text, ' ', why(change.text)),
-    h('div', { class: 'buttons' }, h('button', { type: 'button', class: 'main', writes: true, onclick: save, disabled: change.isSaving }, verb),
+    h('div', { class: 'buttons', key: 'buttons' }, h('button', { type: 'button', class: 'main', writes: true, onclick: save, disabled: change.isSaving }, verb),
       h('button', { type: 'button', onclick: () => { change = undefined; offer(true) } }, 'Cancel')))
   }
 
   async function save() {
     const mine = change, [from, to] = pair(), rule = wantedRule(), expected = own()
+    if (mine.isSaving) return
     mine.isSaving = true
     try {
       const before = await entryOf(to)
@@ -262,7 +279,9 @@ export function open(main, signal, { pair: [from, to] = [] }) {
       const there = before?.Sources.find(isSource(from))
       const isSeen = JSON.stringify([there?.Action, there?.Permissions]) === JSON.stringify([expected?.Action, expected?.Permissions])
       const entry = changed(before, from, to, rule)
-      if (!isSeen || !await replace(to, before, entry)) {
+      if (isSeen && !await accepts(to, entry, () => change === mine)) {
+        mine.text = ''
+      } else if (!isSeen || !await replace(to, before, entry)) {
         mine.text = 'Somebody else has just changed this. Look again before you repeat it.'
       } else {
         const after = await entryOf(to).catch(() => undefined)
@@ -276,17 +295,18 @@ export function open(main, signal, { pair: [from, to] = [] }) {
       mine.text = `Not saved: ${error.message}`
     }
     mine.isSaving = false
-    if (signal.aborted) return
+    if (signal.aborted || change !== mine && !done) return
     await inquire()
     offer(true)
     if (done) focus('.note button')
   }
 
   async function undo() {
-    const { to, before, after } = done.undo
+    const mine = done, { to, before, after } = mine.undo
     try {
+      if (!await accepts(to, before, () => done === mine)) return
       done = { text: await replace(to, after, before) ? 'Undone.' : 'Not undone: somebody else has changed this meanwhile.' }
-    } catch (error) { done = { text: `Not undone: ${error.message}`, undo: done.undo } }
+    } catch (error) { done = { text: `Not undone: ${error.message}`, undo: mine.undo } }
     await inquire()
     offer(true)
   }

@@ -1,8 +1,10 @@
 // Now: what is wrong, since when, and who is hit by it.
 
-import { diagnosis, examine, findings, hasLooked } from './doctor.js'
-import { count, h, many, patch, sign, skyline } from './dom.js'
+import { follow, followJournal } from './api.js'
+import { diagnosis, examine, findings, hasLooked, stir } from './doctor.js'
+import { count, h, list, many, patch, sign, skyline } from './dom.js'
 import { headline, sky, stateOf, troubled, words } from './health.js'
+import { folded } from './history.js'
 import { axis, birth, past, prior, roots } from './lasthour.js'
 import { to, toNode, toService } from './places.js'
 import { age, clock, complete, seen } from './since.js'
@@ -18,12 +20,22 @@ export function open(main, signal) {
   let isAsked = false
   /** Begins when somebody is hit. */
   let counting
-  async function askDay(page) {
+  /** What the record of calls says, what draws its failures, and the last changes of intentions and config entries. */
+  let calls, drawCalls, loading, settings = []
+  const redraw = () => { if (!signal.aborted && page.state) page.draw(page.state) }
+  async function askDay() {
     isAsked = true
     const { calm } = await import('./lastday.js')
-    if (!signal.aborted) day = calm(signal, () => { if (!signal.aborted && page.state) page.draw(page.state) })
+    if (!signal.aborted) day = calm(signal, redraw)
   }
-  examine(signal, () => { if (page.state) page.draw(page.state) })
+  examine(signal, redraw)
+  follow('connect/calls?failing', value => {
+    if (calls && calls.Failing.length !== value.Failing.length) stir()
+    calls = value
+    if (calls.Failing.length) loading ??= import('./calls.js').then(({ failures }) => { drawCalls = failures(signal, redraw); redraw() }, () => { loading = null })
+    redraw()
+  }, signal, () => {}, 10, 10)
+  followJournal('kind=intention,config&since=1h', 10, rows => { settings = rows; redraw() }, signal)
   const page = {
     title: 'Now',
     /** What was drawn last. @type {any} */
@@ -36,8 +48,9 @@ export function open(main, signal) {
       // The latest failure first. `sort` keeps what fails before what warns.
       all.sort((a, b) => (a.state === 'critical' ? 0 : 1) - (b.state === 'critical' ? 0 : 1) || +(b.since?.at ?? 0) - +(a.since?.at ?? 0))
       const isHidden = isPartial && !overview.ServiceCount
-      const text = !all.length && findings().length ? trouble() : isHidden ? 'Nothing that you may see' : all.length || isPartial || hasLooked() ? headline(all, isPartial) : 'All checks pass'
-      const failing = all.filter(cause => cause.state === 'critical').length
+      const failing = all.filter(cause => cause.state === 'critical').length, lost = calls?.Failing ?? []
+      const text = lost.length && !failing ? called(lost) : !all.length && findings().length ? trouble() : isHidden ? 'Nothing that you may see'
+        : all.length || calls && (isPartial || hasLooked()) ? headline(all, isPartial) : 'All checks pass'
       this.title = failing ? `${count(failing)} failing` : text
       this.heard = text
       // With many causes, all but the first are one line each.
@@ -46,25 +59,33 @@ export function open(main, signal) {
         told = known
         this.draw(this.state)
       }), () => { counting = null })
-      const isCalm = !all.length && overview.ServiceCount > 0
-      if (isCalm && !isAsked) askDay(this).catch(() => { isAsked = false })
+      const isCalm = !all.length && !lost.length && overview.ServiceCount > 0
+      if (isCalm && !isAsked) askDay().catch(() => { isAsked = false })
       // A warning about the cluster must not push a failing service out of sight.
-      const isUrgent = findings().some(one => !all.length || one.Severity === 'critical')
-      patch(main, h('div', { class: seen.length ? 'now' : 'now alone' },
+      const isUrgent = findings().some(one => !all.length && !lost.length || one.Severity === 'critical')
+      const events = [...seen.slice(0, 30), ...settings.map(row => ({ row, at: new Date(row.Time) })).filter(one => one.at >= complete)]
+      patch(main, h('div', { class: events.length ? 'now' : 'now alone' },
         h('header', { class: 'title' }, h('div', {}, h('h1', {}, text), h('p', {}, isHidden ? hidden : rest(overview, all)))),
         isUrgent && diagnosis(),
         h('div', { key: 'causes' }, all.length > 0 && axis(),
           all.slice(0, most).map((cause, place) => article(cause, !isLong || place < 3)),
+          drawCalls?.(lost),
           all.length > 0 && recovered(all).map(again),
           all.length > most && h('p', {}, `${count(all.length - most)} more are on the page `, h('a', { href: to('services') }, 'Services'), '.'),
           isCalm && day?.(overview.NodeCount), !isUrgent && diagnosis()),
-        seen.length > 0 && log()))
+        events.length > 0 && log(events)))
     },
   }
   return page
 }
 
 const trouble = () => `The cluster has ${findings().length === 1 ? 'a problem' : many(findings().length, 'problem')}`
+
+/** "Calls to db are failing" */
+function called(failing) {
+  const names = [...new Set(failing.map(one => one.Destination))]
+  return `Calls to ${names.length > 4 ? many(names.length, 'service') : list(names)} are failing`
+}
 
 /** What has failed stays for a while, so that nobody looks for it. */
 const stay = 600_000
@@ -159,12 +180,14 @@ const hits = ({ hits: lines, kind, name }) => h('ul', { class: 'hits' }, lines.s
 
 const became = { critical: 'fails', warning: 'warns', maintenance: 'is in maintenance', passing: 'is healthy again' }
 
-const log = () => h('aside', { 'aria-labelledby': 'log' },
+/** @param {any[]} events changes of health, and rows of the journal */
+const log = events => h('aside', { 'aria-labelledby': 'log' },
   h('header', {}, h('h2', { id: 'log' }, `Since ${clock(complete).slice(0, 5)}`)),
-  h('ol', { class: 'log' }, seen.slice(0, 30).map(change => {
+  h('ol', { class: 'log' }, events.sort((a, b) => b.at - a.at).slice(0, 30).map(change => {
+    const at = h('time', { datetime: change.at.toISOString() }, clock(change.at).slice(0, 5))
+    if (change.row) return h('li', { key: change.row.ID }, at, h('span'), h('span', {}, folded([change.row])))
     const [kind, ...rest] = change.name.split(' ')
     const name = rest.join(' ')
-    return h('li', { key: `${+change.at} ${change.name}` },
-      h('time', { datetime: change.at.toISOString() }, clock(change.at).slice(0, 5)), sign(change.to),
+    return h('li', { key: `${+change.at} ${change.name}` }, at, sign(change.to),
       h('span', {}, kind === 'service' ? h('a', { href: toService(name) }, name) : h('a', { href: toNode(name) }, name), ` ${became[change.to]}`))
   })))

@@ -20,7 +20,7 @@ export const own = key => isFar ? `${key} ${datacenter}` : key
  * Reads an address. What does not exist here leads to the nearest page that does.
  * @param {string} pathname
  * @param {string} [hash]
- * @returns {{page: 'now'|'services'|'service'|'nodes'|'node'|'mesh'|'keys'|'cluster'|'access', name?: string, section?: string, instance?: {node: string, id: string}, pair?: string[],
+ * @returns {{page: 'now'|'services'|'service'|'nodes'|'node'|'mesh'|'calls'|'keys'|'cluster'|'access', name?: string, section?: string, instance?: {node: string, id: string}, pair?: string[],
  *   datacenter: string}}
  */
 export function read(pathname, hash = '') {
@@ -36,7 +36,7 @@ export function read(pathname, hash = '') {
     if (instance.length > 1) return { page: 'service', name, section: 'instance', instance: { node: instance[0], id: instance[1] }, datacenter: place }
     return { page: 'service', name, section: rest[0], datacenter: place }
   }
-  if (page === 'services') return { page, datacenter: place }
+  if (page === 'services' || page === 'calls') return { page, datacenter: place }
   if (page === 'nodes') return name === undefined ? { page, datacenter: place } : { page: 'node', name, section: rest[0], datacenter: place }
   if (page === 'kv') return { page: 'keys', ...readKey(text.replace(/^.*?(^|\/)kv(\/|$)/, '')), datacenter: place }
   if (page === 'cluster' || page === 'peers' || page === 'overview' && name === 'server-status') return { page: 'cluster', datacenter: place }

@@ -120,7 +120,12 @@ export function open(main, signal, { name, section, instance: chosen }) {
   }
 
   const title = about => h('header', { class: 'title' }, h('div', {}, h('h1', {}, name), h('p', {}, about)),
-    dashboard() && h('div', { class: 'tools' }, h('a', { class: 'button', href: dashboard(), rel: 'noreferrer' }, 'Open the dashboard')))
+    h('div', { class: 'tools' },
+      (sidecars.length > 0 || isGateway()) && h('a', { class: 'button', href: `${to('calls')}?${isGateway() ? 'source' : 'destination'}=${path}` }, 'See its calls'),
+      dashboard() && h('a', { class: 'button', href: dashboard(), rel: 'noreferrer' }, 'Open the dashboard')))
+
+  /** Only these gateways are callers. */
+  const isGateway = () => /^(ingress|api)-/.test(rows?.[0]?.Service.Kind)
 
   function dashboard() {
     const template = document.documentElement.dataset.dashboard

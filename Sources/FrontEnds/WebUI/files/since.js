@@ -4,8 +4,8 @@
 // heard nothing.
 
 /**
- * `isAsked`: the journal has told what it knows.
- * @typedef {{state: string, at: Date, isExact: boolean, isAsked?: boolean, learned?: Date}} Since
+ * `isAsked`: the journal has told what it knows. `isStart`: it has not passed yet since it was registered.
+ * @typedef {{state: string, at: Date, isExact: boolean, isAsked?: boolean, isStart?: boolean, learned?: Date}} Since
  */
 
 /** @type {Map<string, Since>} */
@@ -15,6 +15,8 @@ export const seen = []
 /** From when on `seen` is complete. */
 export let complete = new Date()
 const kept = 200
+/** A check is critical until its first result. If that passes within so many ms, nothing has failed. */
+const grace = 120_000
 /** True while each change reaches the page at once. Otherwise nobody can say when it happened. */
 let isFollowing = false
 /** A computer that slept hears late of changes. Then this time stands still for longer than `nap`. */
@@ -29,21 +31,23 @@ setInterval(() => {
  * Notes the services and nodes that do not pass. There may be thousands of others, and nobody asks since when they are well.
  * @param {Map<string, string>} states names, such as "service web", and their states
  * @param {(name: string) => boolean} isThere false for what was deregistered
+ * @param {Set<string>} arrived what was registered just now
  */
-export function note(states, isThere) {
+export function note(states, isThere, arrived) {
   const at = new Date()
   const isExact = isFollowing && +at - awake < nap
   const tell = (name, from, to) => { if (isExact) seen.unshift({ name, from, to, at, isOwn: true }) }
   for (const [name, state] of states) {
     const before = known.get(name)?.state ?? 'passing'
     if (before === state) continue
-    known.set(name, { state, at, isExact })
-    tell(name, before, state)
+    const isStart = state === 'critical' && arrived.has(name)
+    known.set(name, { state, at, isExact, isStart })
+    if (!isStart) tell(name, before, state)
   }
-  for (const [name, { state }] of known) {
+  for (const [name, { state, at: began, isStart }] of known) {
     if (states.has(name)) continue
     known.delete(name)
-    if (isThere(name)) tell(name, state, 'passing')
+    if (isThere(name) && !(isStart && +at - +began < grace)) tell(name, state, 'passing')
   }
   seen.length = Math.min(seen.length, kept)
   isFollowing = true
@@ -60,6 +64,18 @@ export function isUnsure() {
 
 const failing = ['critical', 'warning']
 
+/** The rows that only tell of a new check's wait for its first result. @param {any[]} rows of the journal, the latest first */
+export function starts(rows) {
+  const found = new Set(), next = new Map()
+  for (const row of rows) {
+    const key = `${row.Kind} ${row.Node} ${row.Name}`, end = next.get(key)
+    next.set(key, row)
+    if (row.Kind !== 'check' || row.Before || row.After !== 'critical' || failing.includes(end?.After)) continue
+    if ((end ? Date.parse(end.Time) : Date.now()) - Date.parse(row.Time) < grace) found.add(row).add(end)
+  }
+  return found
+}
+
 /**
  * Takes over what happened before.
  * @param {{Time: string, Kind: string, Node: string, Name: string, Service: string, Before: string, After: string}[]} rows of the
@@ -72,13 +88,16 @@ export function learn(rows, from, asked) {
   const last = new Map()
   /** @type {typeof seen} */
   const changes = []
+  /** The page has taken these for failures and their ends. */
+  const harmless = new Set(), waits = starts(rows)
   for (const row of rows) {
     const name = row.Kind === 'check' && row.Service ? `service ${row.Service.replace(/-sidecar-proxy$/, '')}` : `node ${row.Node}`
     const to = row.After || 'passing'
     const key = `${row.Kind} ${row.Node} ${row.Name}`
     if (!last.has(key)) last.set(key, { name, to, at: new Date(row.Time) })
+    if (waits.has(row) && +asked - Date.parse(row.Time) < grace) harmless.add(name)
     // What passes from its first moment has not become well again.
-    if (to === (row.Before || 'passing')) continue
+    if (waits.has(row) || to === (row.Before || 'passing')) continue
     // Many instances that fail together are one line.
     const later = changes.at(-1)
     if (later?.name === name && later.to === to) later.at = new Date(row.Time)
@@ -95,7 +114,7 @@ export function learn(rows, from, asked) {
     now.isAsked = true
     delete now.learned
   }
-  const fresh = seen.filter(one => one.isOwn && +asked - +one.at < 5000 && !changes.slice(0, 20).some(other => other.name === one.name && other.to === one.to))
+  const fresh = seen.filter(one => one.isOwn && +asked - +one.at < 5000 && !harmless.has(one.name) && !changes.slice(0, 20).some(other => other.name === one.name && other.to === one.to))
   seen.splice(0, seen.length, ...[...fresh, ...changes].slice(0, kept))
   if (changes.length < kept) complete = from
 }

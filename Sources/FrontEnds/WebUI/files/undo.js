@@ -1,6 +1,7 @@
 // The history of keys and config entries: what each change did, and a button that undoes it.
 
 import { get, send } from './api.js'
+import { foresee } from './cuts.js'
 import { ask } from './dialog.js'
 import { h, many } from './dom.js'
 import { moment, ofService, who } from './history.js'
@@ -62,6 +63,52 @@ function compare(before, after, mostLines = listed) {
 const difference = lines => lines.length > 0 && h('pre', { class: 'difference' }, lines.map(([name, text]) => h(name, {}, text)))
 const gap = missing => missing && h('p', { class: 'under' }, `Changes until ${moment(new Date(missing.Until))} may be missing: ${missing.Reason}.`)
 
+/** The entries of intentions among the writes of a plan, by their destinations. @returns {[string, any][]} */
+const intentionsOf = writes => writes.flatMap(({ Body, Changes: [{ Kind, Name }] }) => Kind === 'config' && Name.startsWith('service-intentions/')
+  ? [[Name.slice(Name.indexOf('/') + 1), Body && JSON.parse(new TextDecoder().decode(decode(Body)))]] : [])
+
+/**
+ * @param {any} change of the history. With only an `Index`, all records of that write
+ * @param {AbortSignal} signal
+ * @param {boolean} [isSure] asks only if the plan has a surprise
+ * @param {() => Promise<string|null>} [present] as for `list`
+ * @returns {Promise<string>}
+ */
+async function attempt(change, signal, isSure, present) {
+  const only = !change.Kind ? '' : change.Kind === 'key' ? `&key=${encodeURIComponent(change.Name)}` : `&only=${encodeURIComponent(`${change.Kind}:${change.Name}`)}`
+  const path = `operator/journal/undo?at=${change.Index}${only}`, what = `the change ${change.Time ? `of ${moment(new Date(change.Time))}` : change.Index}`
+  let plan = (await get(path, signal)).value
+  const isConflict = plan.Conflicts.length > 0
+  // The question shows the very plan that is sent. Its writes fail if the record changes once more.
+  if (isConflict) plan = (await get(`${path}&overwrite`, signal)).value
+  const skipped = plan.Skipped.map(one => `${one.Name}: ${one.Reason}`), notes = [...plan.Warnings, ...skipped]
+  if (!plan.Writes.length) return skipped.length ? `Not undone: ${skipped.join('; ')}` : plan.Unchanged ? 'Nothing to undo: it is as it was before.' : 'Not undone: the old content is not kept.'
+  const entries = intentionsOf(plan.Writes), cuts = entries.length ? await foresee(entries) : undefined
+  if (!isSure || isConflict || notes.length || cuts?.title) {
+    const now = await present?.()
+    if (signal.aborted) return ''
+    const more = [plan.Writes.flatMap(write => write.Changes).map(({ Kind, Name, Before, After, Effect }) => [
+      h('p', {}, h('b', {}, Name), After == null ? ' will be deleted.' : Before == null ? ' will come back.' : ' will be changed.',
+        Kind === 'key' && [Before && ` Now: ${Before}.`, After && ` Then: ${After}.`], Effect && ` ${Effect}`),
+      difference(Kind === 'key' ? compare(now ?? null, textOf(change.Before), asked) : compare(Before ?? '', After ?? '', asked))]),
+    notes.map(text => h('p', { class: 'warning' }, text)), cuts?.view(), gap(plan.Missing)]
+    const question = isConflict ? { title: 'It was changed again later', text: 'This undo also replaces all later changes.', button: 'Overwrite later changes' }
+      : { title: `Undo ${what}`, button: 'Undo' }
+    if (await ask({ ...question, more }) === null) return ''
+  }
+  for (const { Method, Path, Body } of plan.Writes) {
+    const isDone = await send(Method, Path.replace(/^\/v1\//, ''), Body ? decode(Body) : undefined).then(({ value }) => value !== false, error => {
+      if (error.status !== 409) throw error
+    })
+    if (!isDone) return 'Not undone: somebody has just changed it. Look again before you repeat it.'
+  }
+  return `Undone: ${what}.`
+}
+
+/** Undoes a change, and returns what came of it. @type {typeof attempt} */
+export const carryOut = (change, signal, isSure, present) => attempt(change, signal, isSure, present)
+  .catch(error => error.status && error.status < 500 ? `Not undone: ${error.message}` : `It may not be undone: ${error.status ? error.message : 'no response'}`)
+
 /**
  * @param {AbortSignal} signal
  * @param {() => void} redraw
@@ -106,47 +153,12 @@ export function list(signal, redraw, present) {
     if (isStale) { isStale = false; read([]) }
   }
 
-  /** @param {boolean} isSure asks only if the plan has a surprise @returns {Promise<string>} what came of it */
-  async function carryOut(change, isSure) {
-    const only = change.Kind === 'key' ? `key=${encodeURIComponent(change.Name)}` : `only=${encodeURIComponent(`${change.Kind}:${change.Name}`)}`
-    const path = `operator/journal/undo?at=${change.Index}&${only}`
-    let plan = (await get(path, signal)).value
-    const isConflict = plan.Conflicts.length > 0
-    // The question shows the very plan that is sent. Its writes fail if the record changes once more.
-    if (isConflict) plan = (await get(`${path}&overwrite`, signal)).value
-    const skipped = plan.Skipped.map(one => `${one.Name}: ${one.Reason}`), notes = [...plan.Warnings, ...skipped]
-    if (!plan.Writes.length) return skipped.length ? `Not undone: ${skipped.join('; ')}` : plan.Unchanged ? 'Nothing to undo: it is as it was before.' : 'Not undone: the old content is not kept.'
-    if (!isSure || isConflict || notes.length) {
-      const now = await present?.()
-      if (signal.aborted) return ''
-      const more = [plan.Writes.flatMap(write => write.Changes).map(({ Kind, Name, Before, After, Effect }) => [
-        h('p', {}, h('b', {}, Name), After == null ? ' will be deleted.' : Before == null ? ' will come back.' : ' will be changed.',
-          Kind === 'key' && [Before && ` Now: ${Before}.`, After && ` Then: ${After}.`], Effect && ` ${Effect}`),
-        difference(Kind === 'key' ? compare(now ?? null, textOf(change.Before), asked) : compare(Before ?? '', After ?? '', asked))]),
-      notes.map(text => h('p', { class: 'warning' }, text)), gap(plan.Missing)]
-      const question = isConflict ? { title: 'It was changed again later', text: 'This undo also replaces all later changes.', button: 'Overwrite later changes' }
-        : { title: `Undo the change of ${moment(new Date(change.Time))}`, button: 'Undo' }
-      if (await ask({ ...question, more }) === null) return ''
-    }
-    for (const { Method, Path, Body } of plan.Writes) {
-      const isDone = await send(Method, Path.replace(/^\/v1\//, ''), Body ? decode(Body) : undefined).then(({ value }) => value !== false, error => {
-        if (error.status !== 409) throw error
-      })
-      if (!isDone) return 'Not undone: somebody has just changed it. Look again before you repeat it.'
-    }
-    return `Undone: the change of ${moment(new Date(change.Time))}.`
-  }
-
   async function undo(change, isSure = false) {
     if (isBusy) return
     isBusy = true
     result = ''
     redraw()
-    try {
-      result = await carryOut(change, isSure)
-    } catch (error) {
-      result = error.status && error.status < 500 ? `Not undone: ${error.message}` : `It may not be undone: ${error.status ? error.message : 'no response'}`
-    }
+    result = await carryOut(change, signal, isSure, present)
     isBusy = false
     if (signal.aborted) return
     redraw()
