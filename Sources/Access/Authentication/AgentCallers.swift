@@ -161,6 +161,8 @@ public final class AgentCallers: CallerDirectory {
 
     public var isBehindViews: Bool { self.state.withLock { $0.isBehindViews } }
 
+    public var knownThrough: UInt64 { self.state.withLock { $0.knownThrough } }
+
     public func catchUp() async {
         // A question that is under way may be older than the caller's rows.
         for _ in 0..<2 where self.isBehindViews {

@@ -13,8 +13,9 @@ extension KnownCallers {
         /// The index of the last change that a server has reported, and the highest of all.
         var last: UInt64 = 0
         var newest: UInt64 = 0
-        /// The last change of any token's rights that a view has told of, and the last one that a server was asked about.
-        var shown: (index: UInt64, asked: UInt64) = (0, 0)
+        /// The last change of any token's rights that a view has told of, the last one that a server was asked about, and the
+        /// last one about which it has answered.
+        var shown: (index: UInt64, asked: UInt64, answered: UInt64) = (0, 0, 0)
         /// All rights were right after this change, which was in this epoch.
         var checked: (index: UInt64, epoch: UInt64) = (0, 0)
         /// A server has compared all rights with its own in this epoch.
@@ -80,6 +81,7 @@ extension KnownCallers {
     /// A server that holds the wait would have reported any change. So each renewal of the lease confirms the rights, too. The
     /// first one may have been sent before the wait.
     mutating func note(_ renewal: LeaseRenewal) {
+        self.changes.shown.asked = self.changes.shown.answered
         guard let wait = self.changes.wait else { return }
         self.changes.wait?.hasSeenRenewal = true
         guard wait.hasSeenRenewal else { return }
@@ -109,6 +111,9 @@ extension KnownCallers {
     /// True while that change may be one of a known token.
     public var isBehindViews: Bool { self.changes.shown.index > max(self.changes.shown.asked, self.changes.newest) }
 
+    /// All changes of the known tokens up to this index have begun an epoch.
+    public var knownThrough: UInt64 { max(self.changes.shown.answered, self.changes.newest) }
+
     /// The request that tells at once whether it is. It must end with `caughtUp`.
     public func nextCatchUp() -> Inquiry? {
         guard self.isBehindViews else { return nil }
@@ -117,11 +122,14 @@ extension KnownCallers {
             history: self.changes.history, shown: self.changes.shown.index)
     }
 
-    /// - Parameter answer: nil if none came. Stale reads must go on without a server, so it is not asked again.
+    /// - Parameter answer: nil if none came. Stale reads must go on without a server, so only the next renewal of the lease
+    ///   lets it be asked again.
     public mutating func caughtUp(_ inquiry: Inquiry, _ answer: PeerHTTPResponse?) {
         guard inquiry.history == self.changes.history else { return }
         self.changes.shown.asked = max(self.changes.shown.asked, inquiry.shown)
-        guard let index = answer.flatMap(CallerQuestions.index), index > self.changes.last else { return }
+        guard let index = answer.flatMap(CallerQuestions.index) else { return }
+        self.changes.shown.answered = max(self.changes.shown.answered, inquiry.shown)
+        guard index > self.changes.last else { return }
         self.beginEpoch(at: index)
         self.changes.needsNewWait = true
     }

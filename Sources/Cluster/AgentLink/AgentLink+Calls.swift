@@ -277,6 +277,8 @@ extension AgentLink: NodeAPI, RequestForwarder {
 
     public func readyView(of topic: ViewTopic) -> TopicView? { self.views.readyView(of: topic) }
 
+    public func confirmView(of topic: ViewTopic) async { await self.views.confirm(topic) }
+
     public func waitForChange(
         of topic: ViewTopic, after index: LogIndex, timeout: Nanoseconds
     ) async throws(ClusterError) {

@@ -129,6 +129,13 @@ public final class AgentViews: FollowedViews {
         if isUnchanged { try await self.wait(for: topic, after: changes, timeout: timeout) }
     }
 
+    /// See `NodeAPI.confirmView(of:)`.
+    func confirm(_ topic: ViewTopic) async {
+        guard case (let time, let changes?) = self.change({ $0.confirm(topic, at: $1) }), time > .zero else { return }
+        // The reader finds out whether the wait has helped.
+        try? await self.wait(for: topic, after: changes, timeout: time)
+    }
+
     private func wait(for topic: ViewTopic, after changes: LogIndex, timeout: Nanoseconds) async throws(ClusterError) {
         self.state.withLock { $0.known.beginWait(for: topic) }
         defer { self.state.withLock { $0.known.endWait(for: topic) } }

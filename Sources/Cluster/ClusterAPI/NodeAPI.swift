@@ -65,6 +65,9 @@ public protocol NodeAPI: Sendable {
     /// The fast path of `view(of:timeout:)`. Nil if that would wait or throw, and if this process has no fast path.
     func readyView(of topic: ViewTopic) -> TopicView?
 
+    /// Asks a server at once whether the topic has changed, to raise `TopicView.validity`. It waits for a second at most.
+    func confirmView(of topic: ViewTopic) async
+
     /// Returns when the topic may have changed since the state with the applied index `index`, or when the time is over.
     func waitForChange(of topic: ViewTopic, after index: LogIndex, timeout: Nanoseconds) async throws(ClusterError)
 
@@ -108,6 +111,7 @@ extension NodeAPI {
     public func observeCopies(_ observer: @escaping @Sendable () -> Void) {}
 
     public func readyView(of topic: ViewTopic) -> TopicView? { nil }
+    public func confirmView(of topic: ViewTopic) async {}
 }
 
 /// The process that answers requests which concern the whole cluster.

@@ -11,6 +11,9 @@ public struct TopicView: Sendable {
     /// The time since a client agent's server last confirmed these rows. Zero on a server. It grows while no server can
     /// be reached, but not while the servers have no leader.
     public var unconfirmed: Nanoseconds
+    /// These rows, and the rights of tokens, reach a client agent on different ways. The rows are from after the change of rights
+    /// with the first index, and were still the newest at the second one.
+    public var validity: (rightsChange: UInt64, through: UInt64) = (0, .max)
 
     public init(view: ReadView, wasThere: Bool, unconfirmed: Nanoseconds = .zero) {
         self.view = view

@@ -41,6 +41,11 @@ public struct KnownViews: Sendable {
         /// The digest of `rows`. If it is empty, the agent requests all rows.
         var digest: [UInt8] = []
         var index: UInt64 = 0
+        /// `PeerViewAnswer.rightsIndex` of the rows, and the applied index at which a server last had them.
+        var rightsChange: UInt64 = 0
+        var confirmedAt: LogIndex = .zero
+        /// True if a reader waits for the answer to `question`.
+        var isAwaited: Bool = false
         /// True if the rows are from the disk and no server has confirmed them. They count only if none can be asked.
         var isRestored: Bool = false
         var question: (number: UInt64, sent: Instant)?
@@ -56,7 +61,7 @@ public struct KnownViews: Sendable {
 
         mutating func dropRows() {
             (self.shared, self.shown, self.digest) = (SharedRows(), nil, [])
-            (self.isRestored, self.isFollowed) = (false, false)
+            (self.isRestored, self.isFollowed, self.rightsChange, self.confirmedAt) = (false, false, 0, .zero)
         }
     }
 
@@ -131,7 +136,32 @@ public struct KnownViews: Sendable {
         self.views.values[place].isRestored = false
         let view: ReadView = .init(
             state, lastContact: age.lastContact(at: now), knownLeader: age.knowsLeader(at: now))
-        return .found(TopicView(view: view, wasThere: true, unconfirmed: age.unconfirmed(at: now)))
+        var found: TopicView = .init(view: view, wasThere: true, unconfirmed: age.unconfirmed(at: now))
+        if topic.datacenter == nil {
+            let confirmed: UInt64 = self.views.values[place].confirmedAt.rawValue
+            let through: UInt64 = view.reading {
+                $0.shownIndex &+ (confirmed - min(confirmed, $0.appliedIndex.rawValue))
+            }
+            found.validity = (self.views.values[place].rightsChange, through)
+        }
+        return .found(found)
+    }
+
+    /// Replaces the question that a server holds by one that it answers at once. `changed` follows the answer.
+    /// - Returns: how long the answer is worth a wait. Stale reads must go on beside a silent server.
+    public mutating func confirm(_ topic: ViewTopic, at now: Instant) -> Nanoseconds {
+        guard self.hasServer, var view = self.views[topic], view.failures == 0, let held = view.question else {
+            return .zero
+        }
+        let isHeld: Bool = view.isFollowed
+        if isHeld {
+            self.directives.append(.cancel(held.number))
+            self.endQuestion(of: &view)
+        }
+        view.isAwaited = true
+        self.views[topic] = view
+        if isHeld { self.ask(about: topic, at: now) }
+        return ((isHeld ? now : held.sent) + .seconds(1)).since(now)
     }
 
     /// True if the topic still has the state with this applied index. After a change of the history, the index may be lower.
@@ -258,9 +288,10 @@ public struct KnownViews: Sendable {
             if answer.rightsIndex > 0 { self.directives.append(.rightsChanged(at: answer.rightsIndex)) }
             self.wantSave(afterChangeOf: topic, isFirst: view.shown == nil, at: now)
             (view.shared, view.digest, view.index) = (SharedRows(rows), Array(answer.digest), answer.index)
-            view.shown = (SharedRegistry(rows.registry), age)
+            (view.shown, view.rightsChange) = ((SharedRegistry(rows.registry), age), answer.rightsIndex)
         }
-        if rows != nil || view.isRestored { self.directives.append(.changed(topic)) }
+        if rows != nil || view.isRestored || view.isAwaited { self.directives.append(.changed(topic)) }
+        (view.confirmedAt, view.isAwaited) = (LogIndex(answer.applied), false)
         view.shown?.age = age
         (view.isFollowed, view.isRestored, view.refusal) = (true, false, nil)
         (view.failures, view.mismatches) = (0, 0)

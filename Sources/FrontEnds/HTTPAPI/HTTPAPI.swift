@@ -43,8 +43,6 @@ public final class HTTPAPI: Sendable {
     let answerCache: AnswerCache
     let receivedBodies: ReceivedBodies
     let lastResults: Mutex<SizedCache<[UInt8], LastResult>> = Mutex(SizedCache(limit: 8 << 20))
-    /// A client agent's views have had the time to get all changes up to this `Caller.rightsIndex`.
-    let settledRights: Atomic<UInt64> = Atomic(0)
     let heldAnswers: HeldAnswers = .init()
     let sharedReads: SharedReads
     let clients: ClientConnections
@@ -96,7 +94,6 @@ public final class HTTPAPI: Sendable {
         cluster.observeHistory { [weak self] in
             self?.answerCache.beginHistory(at: surroundings.now())
             self?.lastResults.withLock { $0 = SizedCache(limit: $0.limit) }
-            self?.settledRights.store(0, ordering: .relaxed)
         }
     }
 

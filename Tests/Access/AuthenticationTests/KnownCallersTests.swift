@@ -159,6 +159,9 @@ private let silence: Result<Caller, ClusterError> = .failure(.noServers)
         self.agent.see(change: 9)
         #expect(!self.agent.callers.isBehindViews && self.agent.use() == result)
         #expect(self.agent.callers.needsNewWait == (result == "waits"))
+        #expect(self.agent.callers.knownThrough == (index == nil ? 5 : 9))
+        self.agent.live(2)
+        #expect(self.agent.callers.isBehindViews == (index == nil))
     }
 
     @Test func renewalsConfirmTheTokensOfAnOpenWaitForHalfAnHour() throws {

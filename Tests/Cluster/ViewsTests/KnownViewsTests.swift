@@ -103,6 +103,11 @@ private final class Agent {
 
     func pass(_ seconds: UInt64) { self.now = self.now + .seconds(seconds) }
 
+    func confirm(_ topic: ViewTopic) -> Nanoseconds {
+        defer { self.obey() }
+        return self.views.confirm(topic, at: self.now)
+    }
+
     func take(_ event: LinkEvent) {
         self.views.handle(event, at: self.now)
         self.obey()
@@ -554,6 +559,23 @@ private final class Agent {
             let topic: ViewTopic = local.at("dc2")
             #expect(ViewTopic(kind: topic.kind, key: topic.key) == (local.crossesLinks ? topic : nil))
         }
+    }
+
+    @Test func aViewIsValidThroughALaterIndexOnlyWhenAServerSaysSo() throws {
+        let agent = try Agent()
+        try agent.follow(.nodes)
+        let before = agent.registry.shownIndex
+        try agent.putDocument("rights")
+        agent.renew()
+        #expect(agent.found()?.validity.through == before)
+        #expect(agent.confirm(.nodes) == .seconds(1) && agent.questions[.nodes]?.request.view.waitMs == 0)
+        // Further readers share the question, and don't wait for a silent server.
+        let question = agent.questions[.nodes]?.number
+        agent.pass(2)
+        #expect(agent.confirm(.nodes) == .zero && agent.questions[.nodes]?.number == question)
+        agent.changed = []
+        try agent.answer(.nodes)
+        #expect(agent.changed == [.nodes] && agent.found()?.validity.through == before + 1)
     }
 
     @Test func aLeaseConfirmsOnlyAsMuchAsTheServerKnows() throws {

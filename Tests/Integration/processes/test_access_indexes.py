@@ -5,6 +5,7 @@ import concurrent.futures
 import itertools
 import signal
 import threading
+import time
 
 import pytest
 from harness import PRODUCTION, eventually, stays
@@ -79,6 +80,45 @@ def test_one_index_has_one_response_when_rights_and_a_list_change_together(clust
             reader.result()
     assert len(responses) > 10
     assert {index: texts for index, texts in responses.items() if len(texts) > 1} == {}
+
+
+@pytest.mark.parametrize("first", ["rights", "list"])
+def test_a_watch_ends_with_the_final_list_although_the_server_stalls_between_two_changes(cluster, first):
+    agent, server, token = cluster.agent(), cluster.leader(), cluster.token(NODES)
+    policy, name = server.get(f"/v1/acl/token/{token.accessor}")["Policies"][0], f"stalled-{first}"
+    register(server, name)
+    path, done, shown = f"/v1/health/service/{name}?stale", threading.Event(), []
+
+    def watch():
+        """As Consul's watches do, it ignores a response with the index of the last one."""
+        index = 0
+        while not done.is_set():
+            answer = agent.ask(f"{path}&index={index}&wait=500ms", token=token)
+            if answer.ok and answer.index != index:
+                index, shown[:] = answer.index, [row["Service"]["Tags"] for row in answer.json()]
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        watcher = pool.submit(watch)
+        try:
+            for number in range(4):
+                level = ("read", "deny")[number == 2]
+                rules = f'{NODES}service "{name}" {{ policy = "{level}" }}\nkey "{number}" {{ policy = "read" }}'
+                # The server holds back the later changes of a busy view for a moment.
+                for tag in ("busy", "busier", str(number)) if first == "list" else ():
+                    register(server, name, tag)
+                server.put(f"/v1/acl/policy/{policy['ID']}", {"Name": policy["Name"], "Rules": rules})
+                if first == "rights":
+                    register(server, name, str(number))
+                for one in cluster.servers:
+                    one.send(signal.SIGSTOP)
+                time.sleep(1.2)
+                for one in cluster.servers:
+                    one.send(signal.SIGCONT)
+                eventually(lambda: list(shown), ([[str(number)]] if level == "read" else []).__eq__)
+                server = cluster.leader()
+        finally:
+            done.set()
+        watcher.result()
 
 
 def test_stale_reads_end_while_rights_keep_changing(cluster):

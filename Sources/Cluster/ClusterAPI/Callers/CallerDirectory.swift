@@ -42,17 +42,21 @@ public protocol CallerDirectory: AnyObject, Sendable {
     /// True if a view has rows from after a change of rights that this directory may not know yet.
     var isBehindViews: Bool { get }
 
+    /// It knows of all changes of rights up to this index.
+    var knownThrough: UInt64 { get }
+
     /// Learns of those changes. It takes one question to a server, and gives up if that gets no answer.
     func catchUp() async
 }
 
-// Only a client agent follows servers and stores rights. So the first six defaults are right for all other
+// Only a client agent follows servers and stores rights. So the first seven defaults are right for all other
 // directories.
 extension CallerDirectory {
     public var modeOfServers: AccessMode? { nil }
     public var awaitsFirstServer: Bool { false }
 
     public var isBehindViews: Bool { false }
+    public var knownThrough: UInt64 { .max }
 
     public func catchUp() async {}
     public func store(_ token: String) {}

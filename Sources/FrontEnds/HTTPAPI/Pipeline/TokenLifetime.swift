@@ -28,9 +28,8 @@ extension HTTPAPI {
         }
         let result = await watch.run { () -> Result<APIResponse, APIError> in
             do throws(APIError) {
-                let response: APIResponse = try await route.handler(self, request)
-                if needsRights { await self.callers.catchUp() }
-                return .success(response)
+                if needsRights { return .success(try await self.handleWithView(request, by: route)) }
+                return .success(try await route.handler(self, request))
             } catch {
                 return .failure(error)
             }

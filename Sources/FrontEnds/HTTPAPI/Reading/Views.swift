@@ -1,7 +1,6 @@
 import AccessPolicy
 import ClusterAPI
 import Registry
-import Synchronization
 import Units
 
 // Reads that a client agent answers from its views, because they don't need the newest state (`?stale`, `?cached`).
@@ -92,10 +91,6 @@ extension HTTPAPI {
         guard request.restarts < 2, let found = await self.topicView(for: request, route) else {
             return try await self.revalidate(request, route)
         }
-        if self.mayLackChanges(found.view, for: request) {
-            guard (try? await self.surroundings.pause(.milliseconds(500))) != nil else { throw .clientGone }
-            self.settledRights.max(request.caller.rightsIndex, ordering: .relaxed)
-        }
         var request: APIRequest = request
         request.source = .view(found.topic, isCacheHit: found.view.wasThere)
         if request.mergesDefaults {
@@ -109,13 +104,6 @@ extension HTTPAPI {
             return try await self.askInPlaceOfView(
                 request.asking(with: request.query.parameters.filter { $0.name != "index" }))
         }
-    }
-
-    /// True if the answer would have the index of a change of rights, while earlier changes of the view may still be on their
-    /// way. They would not raise that index. Servers send them within 250 ms.
-    private func mayLackChanges(_ found: TopicView, for request: APIRequest) -> Bool {
-        let index: UInt64 = self.rightsIndex(of: request)
-        return index > self.settledRights.load(ordering: .relaxed) && index > found.view.reading { $0.shownIndex }
     }
 
     /// The agent's view for this request. Nil if there is none or it is too old. Then a server must answer.
@@ -157,8 +145,8 @@ extension HTTPAPI {
     func readyView(for request: APIRequest, _ route: Route) -> (topic: ViewTopic, view: TopicView)? {
         if request.mergesDefaults { return nil }
         guard let topic = self.topic(for: request, route), let found = self.cluster.readyView(of: topic),
-            request.accepts(found), !self.mayLackChanges(found, for: request),
-            request.caller.isUnlimited || !self.callers.isBehindViews, self.hasSameRights(request)
+            request.accepts(found), request.caller.isUnlimited || self.fitsRights(found, request),
+            self.hasSameRights(request)
         else { return nil }
         return (topic, found)
     }
