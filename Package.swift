@@ -90,9 +90,13 @@ let modules: [Module] = [
     Module(
         path: "State/Replica", imports: ["Units", "PersistentMap", "Protocol", "Raft", "Registry"],
         products: [deque, protobuf], testsCompute: true),
+    Module(path: "Mesh/CallRecord", imports: ["Units", "AccessPolicy"]),
     Module(
         path: "Operations/Diagnosis",
-        imports: ["Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy"],
+        imports: [
+            "CallRecord", "Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy",
+            "AccessPolicy",
+        ],
         testImports: ["Protocol", "HCL"], optimized: false),
     Module(path: "Mesh/MeshAddresses", tested: false),
     Module(path: "Kubernetes/KubeMapping", imports: ["JSON", "MeshAddresses", "Units"], optimized: false),
@@ -282,7 +286,7 @@ let modules: [Module] = [
         path: "Operations/Doctor",
         imports: [
             "Units", "Protocol", "Registry", "AccessPolicy", "Diagnosis", "Threads", "Certificates", "Transport",
-            "Storage", "ClusterAPI", "Authentication", "MeshCA", "LocalAgent", "Files", "MeshPolicy",
+            "Storage", "ClusterAPI", "Authentication", "MeshCA", "LocalAgent", "Files", "MeshPolicy", "CallRecord",
         ],
         products: [nioPosix], tested: false, optimized: false),
     Module(
@@ -292,14 +296,20 @@ let modules: [Module] = [
         path: "Mesh/Revocation",
         imports: ["Cryptography", "Units", "JSON", "EnvoyProtocol", "EnvoyMessages", "MeshPolicy"],
         products: [protobuf], tested: false),
-    Module(path: "Mesh/EnvoyMetrics", imports: ["Units", "LocalAgent"]),
+    Module(path: "Mesh/EnvoyMetrics", imports: ["Units", "MeshPolicy", "CallRecord"]),
+    Module(
+        path: "Mesh/Calls",
+        imports: [
+            "Units", "Protocol", "Registry", "MeshPolicy", "CallRecord", "Certificates", "ClusterAPI", "LocalAgent",
+        ],
+        products: [logging]),
     Module(
         path: "Mesh/Xds",
         imports: [
             "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
             "CatalogFilters", "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA",
             "LocalAgent", "Files", "Transport", "MeshAddresses", "Threads", "Sockets", "EnvoyMetrics",
-            "EnvoyMessages", "Revocation",
+            "EnvoyMessages", "Revocation", "CallRecord", "Calls",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testImports: ["HCL"]),
@@ -363,7 +373,7 @@ let modules: [Module] = [
         path: "FrontEnds/APIAnswers",
         imports: [
             "Units", "JSON", "APIModel", "Protocol", "Registry", "MeshPolicy", "Certificates", "ClusterAPI",
-            "LocalAgent",
+            "LocalAgent", "CallRecord",
         ]),
     // The other routes, by topic. The tests of AllRoutes test all of them together.
     Module(
@@ -386,6 +396,7 @@ let modules: [Module] = [
         imports: [
             "Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Cryptography",
             "Certificates", "ClusterAPI", "MeshCA", "VaultCA", "LocalAgent", "HTTPAPI", "APIAnswers", "Threads",
+            "CallRecord", "Calls", "Revocation",
         ],
         products: [nioCore, nioSSL, logging], testImports: ["APIFixtures"]),
     Module(
@@ -413,7 +424,7 @@ let modules: [Module] = [
         path: "FrontEnds/UIRoutes",
         imports: [
             "Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy",
-            "ClusterAPI", "LocalAgent", "WebUI", "HTTPAPI", "MeshRoutes", "Gzip", "Forwarding",
+            "ClusterAPI", "LocalAgent", "WebUI", "HTTPAPI", "MeshRoutes", "Gzip", "Forwarding", "CallRecord",
         ],
         products: [nioCore], testImports: ["APIFixtures"]),
     // It reads Consul's records with the decoders of the routes.
@@ -440,7 +451,7 @@ let modules: [Module] = [
         ],
         testImports: [
             "APIFixtures", "Authentication", "ClusterAPI", "Compatibility", "JSON", "PreparedQueries", "Protocol",
-            "Registry", "Units", "Threads", "Fairness", "Certificates",
+            "Registry", "Units", "Threads", "Fairness", "Certificates", "CallRecord", "Calls", "MeshPolicy",
         ], testProducts: [logging], optimized: false),
     Module(
         path: "FrontEnds/DNSServer",
@@ -454,6 +465,7 @@ let modules: [Module] = [
         path: "Mesh/SidecarProxy",
         imports: [
             "Units", "JSON", "APIModel", "MeshPolicy", "Threads", "APIClient", "APIAnswers", "Sockets", "Cryptography",
+            "CallRecord",
         ],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testImports: ["Certificates"]),
@@ -486,7 +498,7 @@ let modules: [Module] = [
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "ConsulGossip",
             "ConsulTakeover", "ConsulImport", "Migration", "Statsd", "Files", "Sockets", "APIModel", "RestorePreview",
             "Allocator", "Fairness", "Federation", "Peering", "KubeClient", "KubeMapping", "KubeNode", "Forwarding",
-            "Undo", "RaftRecovery",
+            "Undo", "RaftRecovery", "CallRecord", "Calls",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),
@@ -499,7 +511,7 @@ let modules: [Module] = [
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent",
             "SidecarProxy", "KubeResources",
-            "AgentConfig", "Terminal", "Files", "APIAnswers", "Sockets",
+            "AgentConfig", "Terminal", "Files", "APIAnswers", "Sockets", "CallRecord",
         ], products: [arguments, nioCore, nioPosix, logging], optimized: false),
     Module(
         path: "Migration/MigrationCommands",
@@ -550,7 +562,7 @@ let modules: [Module] = [
             "ACLRoutes", "APIModel", "AccessPolicy", "AgentRoutes", "AllRoutes", "Audit", "Authentication", "Backups",
             "Certificates", "ClusterAPI", "FakeServer", "HTTPAPI", "Journal", "LocalAgent", "MeshCA", "MeshRoutes",
             "OperatorRoutes", "Protocol", "Registry", "TestSupport", "Units", "VaultCA", "MeshPolicy", "Forwarding",
-            "Undo",
+            "Undo", "Calls",
         ],
         products: [logging, nioCore, nioPosix], tested: false, optimized: false),
     Module(path: "Testing/Linearizability", imports: ["JSON"], testsCompute: true),

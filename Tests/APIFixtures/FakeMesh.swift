@@ -1,3 +1,4 @@
+import Calls
 import LocalAgent
 import MeshCA
 import MeshPolicy
@@ -9,7 +10,7 @@ import VaultCA
 public final class FakeMesh: MeshAPI {
     public struct Parts {
         public var authority: MeshAuthorityService?
-        public var traffic: TrafficStore?
+        public var calls: CallKeeper?
         public var credentials: (any MeshCredentials)?
         public var proxies: @Sendable () -> [ProxyStream] = { [] }
     }
@@ -20,7 +21,7 @@ public final class FakeMesh: MeshAPI {
 
     public var authority: MeshAuthorityService? { self.parts.withLock { $0.authority } }
     public var vault: VaultAuthority? { nil }
-    public var traffic: TrafficStore? { self.parts.withLock { $0.traffic } }
+    public var calls: CallKeeper? { self.parts.withLock { $0.calls } }
     public var credentials: (any MeshCredentials)? { self.parts.withLock { $0.credentials } }
     public func otherCertificates() -> [CertificateTimes] { [] }
     public func proxies() -> [ProxyStream] { self.parts.withLock { $0.proxies }() }

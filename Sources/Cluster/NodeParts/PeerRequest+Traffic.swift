@@ -21,7 +21,7 @@ extension PeerRequest {
 extension PeerHTTPRequest {
     /// A node has only a few of these at a time, whatever its clients do.
     private static let clusterPaths: [String] = [
-        NodePath.accessIndex, NodePath.outdatedTokens, NodePath.meshRoots, NodePath.accessUses, NodePath.traffic,
+        NodePath.accessIndex, NodePath.outdatedTokens, NodePath.meshRoots, NodePath.accessUses, NodePath.calls,
         NodePath.removals,
     ].map(\.description)
     private static let urgentPaths: [String] = [
@@ -35,6 +35,8 @@ extension PeerHTTPRequest {
                 ? self.isBelow("/v1/session/renew/") : self.method == "DELETE" && self.isBelow("/v1/acl/")
             return isUrgent && self.isSmall ? .urgent : .clients
         }
+        // A server asks the leader for sums as often as its clients do.
+        if self.isBelow("\(NodePath.calls)?summary") { return .clients }
         if Self.clusterPaths.contains(where: self.isBelow) { return .cluster }
         return Self.urgentPaths.contains(where: self.isBelow) && self.isSmall ? .urgent : .clients
     }

@@ -88,31 +88,3 @@ public struct XdsListeners: Codable, Sendable {
         self.Listeners = agent.xdsListeners.map { Listener(Address: $0.address, TLS: $0.usesTLS) }
     }
 }
-
-/// `/v1/internal/traffic`
-public struct TrafficList: Codable, Sendable {
-    public struct Pair: Codable, Sendable {
-        public var Source: String
-        public var Destination: String
-        @WriteOnly var Subset: String?
-        public var Requests: UInt64
-        @WriteOnly var Failures: UInt64?
-        @WriteOnly var Refusals: UInt64?
-        public var Connections: UInt64
-    }
-
-    @WriteOnly var Seconds: UInt64?
-    public var MissingServers: [String]
-    public var Pairs: [Pair]
-
-    public init(_ traffic: Traffic, seconds: UInt64, missing: [String]) {
-        func names(_ pair: TrafficPair) -> (String, String, String) { (pair.source, pair.destination, pair.subset) }
-        self.Pairs = traffic.sorted { names($0.key) < names($1.key) }.map {
-            Pair(
-                Source: $0.source, Destination: $0.destination, Subset: $0.subset.nilIfEmpty, Requests: $1.requests,
-                Failures: $1.failures, Refusals: $1.refusals, Connections: $1.connections)
-        }
-        self.MissingServers = missing
-        self.Seconds = seconds
-    }
-}

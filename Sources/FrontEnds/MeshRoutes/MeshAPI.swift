@@ -1,3 +1,4 @@
+import Calls
 import HTTPAPI
 import LocalAgent
 import MeshCA
@@ -6,10 +7,11 @@ import VaultCA
 
 /// The mesh's routes reach the rest of the node through this.
 public protocol MeshAPI: Sendable {
-    /// Only servers have the CA, its Vault, and the counted calls.
+    /// Only servers have the CA, its Vault, and the record of calls.
     var authority: MeshAuthorityService? { get }
     var vault: VaultAuthority? { get }
-    var traffic: TrafficStore? { get }
+    var calls: CallKeeper? { get }
+    var tally: CallTally? { get }
     var credentials: (any MeshCredentials)? { get }
     var intentions: IntentionLedger? { get }
 
@@ -21,6 +23,7 @@ public protocol MeshAPI: Sendable {
 
 extension MeshAPI {
     public var intentions: IntentionLedger? { nil }
+    public var tally: CallTally? { nil }
 
     /// Both throw with Consul's text when there is no mesh.
     func requireAuthority() throws(APIError) -> MeshAuthorityService {
@@ -37,7 +40,7 @@ extension MeshAPI {
 public struct NoMesh: MeshAPI {
     public let authority: MeshAuthorityService? = nil
     public let vault: VaultAuthority? = nil
-    public let traffic: TrafficStore? = nil
+    public let calls: CallKeeper? = nil
     public let credentials: (any MeshCredentials)? = nil
 
     public init() {}

@@ -5,7 +5,7 @@ import LocalAgent
 import MeshPolicy
 import Registry
 
-/// The routes of the service mesh: config entries, intentions, certificates and proxies.
+/// The routes of the service mesh: config entries, intentions, certificates, proxies and calls.
 public struct MeshRoutes {
     private let chains: DiscoveryChainHandlers
     private let authority: AuthorityHandlers
@@ -13,7 +13,8 @@ public struct MeshRoutes {
     private let issued: IssuedCertificates
     private let connect: AgentConnectHandlers
     private let proxies: ProxyHandlers
-    private let traffic: TrafficHandlers
+    private let calls: CallHandlers
+    private let agent: any LocalAgentAPI
     private let arrival: ArrivalHandlers
 
     public init(agent: any LocalAgentAPI, mesh: any MeshAPI) {
@@ -23,12 +24,12 @@ public struct MeshRoutes {
         self.issued = IssuedCertificates(mesh: mesh)
         self.connect = AgentConnectHandlers(agent: agent, mesh: mesh)
         self.proxies = ProxyHandlers(agent: agent, mesh: mesh, builtIn: self.connect.builtIn)
-        self.traffic = TrafficHandlers(mesh: mesh)
+        (self.calls, self.agent) = (CallHandlers(mesh: mesh), agent)
         self.arrival = ArrivalHandlers(mesh: mesh)
     }
 
     public var all: [Route] {
-        [self.policyRoutes, self.certificateRoutes, self.proxyRoutes].flatMap { $0 }
+        [self.policyRoutes, self.certificateRoutes, self.proxyRoutes, self.callRoutes].flatMap { $0 }
     }
 
     private var policyRoutes: [Route] {
@@ -117,11 +118,36 @@ public struct MeshRoutes {
         ]
     }
 
+    private var callRoutes: [Route] {
+        let ofProxy: Route.Handler = { [calls, agent] _, request throws(APIError) in
+            try await calls.reportOfProxy(request, agent)
+        }
+        return [
+            Route(
+                .get, "/v1/connect/calls", self.calls.list, of: .service, selects: ["destination", "since", "source"],
+                needs: .byContent, lists: .all(.service)),
+            Route(
+                .post, "/v1/connect/calls/plan", self.calls.plan, of: .intention, selects: ["since"], needs: .byContent,
+                audit: .read,
+                retry: .read),
+            Route(
+                .get, "/v1/internal/traffic", self.calls.traffic, of: .service, selects: ["since"], needs: .byContent,
+                lists: .all(.service),
+                audit: .internalCall),
+            Route(
+                .post, "/v1/agent/connect/calls/*", ofProxy, of: .service, needs: .named(.write, .service),
+                answeredBy: .thisNode, audit: .read),
+            Route(
+                .put, NodePath.calls, self.calls.report, of: .status, needs: .agents,
+                answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
+            Route(
+                .post, NodePath.calls, self.calls.answerServer, of: .status, needs: .agents,
+                answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
+        ]
+    }
+
     private var proxyRoutes: [Route] {
         [
-            Route(
-                .get, NodePath.traffic, self.traffic.list, of: .service, needs: .byContent, lists: .all(.service),
-                audit: .internalCall),
             Route(
                 .get, "/v1/agent/connect/proxies", self.proxies.list, of: .agent, needs: .byContent,
                 lists: .all(.service),
@@ -135,9 +161,6 @@ public struct MeshRoutes {
                 answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
             Route(
                 .put, NodePath.heldIntentions, self.arrival.record, of: .status, needs: .agents,
-                answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
-            Route(
-                .put, NodePath.traffic, self.traffic.report, of: .status, needs: .agents,
                 answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
             Route(
                 .get, "/v1/agent/connect/ca/roots", self.connect.roots, of: .status, takes: .anyDatacenter,

@@ -1,4 +1,5 @@
 import AccessPolicy
+import CallRecord
 import ClusterAPI
 import HTTPAPI
 import JSON
@@ -18,7 +19,7 @@ struct ServiceTopology: AccessFiltered {
         /// True if an intention names both services.
         var isExact: Bool
         /// The calls of the last day. Nil if there were none, or nobody asked for them.
-        var traffic: TrafficCounts?
+        var traffic: CallCounts?
     }
 
     struct Neighbour: ProtectedRow {
@@ -36,7 +37,7 @@ struct ServiceTopology: AccessFiltered {
     var isFiltered = false
     var isPermissive: Bool = false
     /// The connections without mutual TLS of the last day. Nil if none was in use, or nobody asked for them.
-    var plain: TrafficCounts?
+    var plain: CallCounts?
 
     mutating func removeHidden(from caller: Caller) -> Bool {
         let (up, down) = (self.upstreams.removeHidden(from: caller), self.downstreams.removeHidden(from: caller))
@@ -50,7 +51,7 @@ extension Registry {
     ///   - reader: only the instances and sidecars that it may see count.
     ///   - traffic: adds neighbours that no registration names.
     func topology(
-        of service: String, for reader: Caller, fallback: Intention.Action, traffic: Traffic = [:]
+        of service: String, for reader: Caller, fallback: Intention.Action, traffic: [CallPair: CallCounts] = [:]
     ) -> Answer<ServiceTopology> {
         var (upstreams, downstreams): (Set<String>, Set<String>) = ([], [])
         var (isTransparent, isFiltered) = (false, false)
@@ -91,7 +92,7 @@ extension Registry {
                 isAllowed: verdict.action == .allow, isAllowedByDefault: fallback == .allow,
                 hasPermissions: hasPermissions, isExact: verdict.intention?.precedence == 9,
                 traffic: traffic[
-                    TrafficPair(source: source.asciiLowercased, destination: destination.asciiLowercased)])
+                    CallPair(source: source.asciiLowercased, destination: destination.asciiLowercased)])
             return .init(line: lines[name] ?? ServiceLine(name: name), link: link)
         }
         var topology = ServiceTopology(
@@ -101,7 +102,7 @@ extension Registry {
         )
         if reader.permits(.read(.service, service)) {
             topology.isPermissive = settings.value.isPermissive
-            topology.plain = traffic[TrafficPair(plainTo: own)]
+            topology.plain = traffic[CallPair(plainTo: own)]
         }
         return Answer(
             value: topology, index: self.topologyIndex(of: service),
@@ -128,7 +129,7 @@ extension Registry {
 }
 
 struct TopologyHandlers {
-    let traffic: TrafficHandlers
+    let traffic: CallHandlers
 
     func topology(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let name = request.restText
@@ -136,7 +137,7 @@ struct TopologyHandlers {
         let (fallback, caller) = (api.settings.intentionFallback, request.caller)
         // Our own parameter: the answer also says who has called whom. That changes without an index.
         if try request.flag("traffic") == true {
-            let traffic = try await self.traffic.everywhere(api, request, seconds: 86_400).traffic.withoutSubsets
+            let traffic = try await self.traffic.sent(seconds: 86_400, about: name.asciiLowercased).calls
             let registry: Registry = try await api.view(.stale).registry
             let remote: [RemoteUpstream] = registry.remoteUpstreams(
                 of: name, in: api.cluster.identity.datacenter, for: caller)
@@ -163,7 +164,7 @@ struct TopologyHandlers {
                 writer.field("Protocol", topology.speaks.rawValue)
                 writer.field("TransparentProxy", topology.isTransparent)
                 if topology.isPermissive { writer.field("MutualTLSMode", "permissive") }
-                if let plain = topology.plain { writer.field("PlainConnections", plain.connections) }
+                if let plain = topology.plain { writer.field("PlainConnections", plain[.connections]) }
                 writer.array("Upstreams", topology.upstreams) { $0.serviceLine($1.line, datacenter, $1.link) }
                 writer.array("Downstreams", topology.downstreams) { $0.serviceLine($1.line, datacenter, $1.link) }
                 if !remote.isEmpty {
@@ -187,10 +188,10 @@ extension JSONWriter {
         }
         guard let traffic = link.traffic else { return }
         self.object("Traffic") { writer in
-            writer.field("Requests", traffic.requests)
-            writer.field("Failures", traffic.failures)
-            writer.field("Refusals", traffic.refusals)
-            writer.field("Connections", traffic.connections)
+            writer.field("Requests", traffic[.requests])
+            writer.field("Failures", traffic.sentInVain)
+            writer.field("Refusals", traffic[.refused])
+            writer.field("Connections", traffic[.connections])
         }
     }
 }

@@ -10,7 +10,7 @@ public struct UIRoutes {
 
     public init(mesh: any MeshAPI) {
         self.health = HealthSummaries()
-        self.topology = TopologyHandlers(traffic: TrafficHandlers(mesh: mesh))
+        self.topology = TopologyHandlers(traffic: CallHandlers(mesh: mesh))
     }
 
     /// The files of the web interface.

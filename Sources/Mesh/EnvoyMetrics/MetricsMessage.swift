@@ -1,4 +1,3 @@
-import LocalAgent
 import Units
 
 /// Envoy's report of its metrics (`StreamMetricsMessage`), reduced to what the agent counts.
@@ -8,8 +7,15 @@ import Units
 public struct MetricsMessage: Sendable {
     /// Nil if the message does not say whose metrics these are. Only the first one of a stream must.
     public private(set) var proxy: String?
-    /// The counts by the names of clusters. `plainChain` has the connections without mutual TLS.
-    public private(set) var counts: [String: TrafficCounts] = [:]
+    /// By the names of clusters. It lacks those whose numbers are all 0.
+    public private(set) var clusters: [String: ClusterCounts] = [:]
+    /// The new connections without mutual TLS. Nil unless some such connection is in use.
+    public private(set) var plainConnections: UInt64?
+    public private(set) var received: [ReceivedCalls] = []
+    /// True if Envoy runs a Wasm filter, and so counts `received`.
+    public private(set) var runsWasm: Bool = false
+    /// In seconds.
+    public private(set) var uptime: UInt64 = 0
 
     /// The addresses by the names of a terminating gateway's clusters.
     public private(set) var addresses: [String: Addresses] = [:]
@@ -34,6 +40,12 @@ public struct MetricsMessage: Sendable {
     private static let outsidePrefix: StaticString = "cluster.outside~"
     private static let plainPrefix: StaticString = "tcp.permissive_public_listener."
 
+    /// True if it tells of no call, address or failure.
+    public var isQuiet: Bool {
+        self.clusters.isEmpty && self.received.isEmpty && self.plainConnections == nil && self.addresses.isEmpty
+            && !self.hasFailedListener
+    }
+
     /// Nil for bytes that are no such message.
     public init?(_ bytes: [UInt8]) {
         guard let message = bytes.withUnsafeBytes({ Self(reading: $0) }) else { return nil }
@@ -57,28 +69,6 @@ public struct MetricsMessage: Sendable {
         if fields.isBroken { return nil }
     }
 
-    private enum Counter: CaseIterable {
-        case requests, failures, refusals, connections
-
-        var suffix: StaticString {
-            switch self {
-            case .requests: ".upstream_rq_completed"
-            case .failures: ".upstream_rq_5xx"
-            case .refusals: ".upstream_rq_403"
-            case .connections: ".upstream_cx_total"
-            }
-        }
-
-        var path: WritableKeyPath<TrafficCounts, UInt64> {
-            switch self {
-            case .requests: \.requests
-            case .failures: \.failures
-            case .refusals: \.refusals
-            case .connections: \.connections
-            }
-        }
-    }
-
     private static func has(_ text: StaticString, at place: Int, in name: Bytes) -> Bool {
         guard place >= 0, place + text.utf8CodeUnitCount <= name.count else { return false }
         return text.withUTF8Buffer { wanted in wanted.indices.allSatisfy { wanted[$0] == name[place + $0] } }
@@ -99,13 +89,25 @@ public struct MetricsMessage: Sendable {
         if Self.has("listener_manager.listener_create_failure", at: 0, in: name) {
             self.hasFailedListener = (Self.value(of: family, .counter) ?? 0) > 0
         }
-        guard Self.has(Self.prefix, at: 0, in: name) else { return }
-        if let counter = Counter.allCases.first(where: { Self.has(suffix: $0.suffix, name) }) {
-            guard let value = Self.value(of: family, .counter), value > 0 else { return }
-            self.counts[Self.cluster(in: name, before: counter.suffix), default: TrafficCounts()][
-                keyPath: counter.path] &+= value
-        } else if Self.has(Self.outsidePrefix, at: 0, in: name) {
-            self.readAddresses(family, name)
+        guard Self.has(Self.prefix, at: 0, in: name) else { return self.readOther(family, name) }
+        if Self.has(Self.outsidePrefix, at: 0, in: name) { self.readAddresses(family, name) }
+        guard let metric = ClusterCounts.metrics.first(where: { Self.has(suffix: $0.suffix, name) }),
+            let value = Self.value(of: family, metric.isGauge ? .gauge : .counter), value > 0
+        else { return }
+        self.clusters[Self.cluster(in: name, before: metric.suffix), default: ClusterCounts()][metric.kind] &+= value
+    }
+
+    private mutating func readOther(_ family: Bytes, _ name: Bytes) {
+        if Self.has(ReceivedCalls.prefix, at: 0, in: name) {
+            guard let value = Self.value(of: family, .counter) ?? Self.value(of: family, .gauge), value > 0 else {
+                return
+            }
+            let rest: String = .init(decoding: name.dropFirst(ReceivedCalls.prefix.utf8CodeUnitCount), as: UTF8.self)
+            if let calls = ReceivedCalls(name: rest, count: value) { self.received.append(calls) }
+        } else if Self.has("wasm.", at: 0, in: name) {
+            self.runsWasm = true
+        } else if Self.has("server.uptime", at: 0, in: name) {
+            self.uptime = Self.value(of: family, .gauge) ?? 0
         }
     }
 
@@ -114,7 +116,7 @@ public struct MetricsMessage: Sendable {
         let isNew: Bool = Self.has(suffix: ".downstream_cx_total", name)
         guard isNew || Self.has(suffix: "x_bytes_total", name), let value = Self.value(of: family, .counter), value > 0
         else { return }
-        self.counts[Self.plainChain, default: TrafficCounts()].connections &+= isNew ? value : 0
+        self.plainConnections = (self.plainConnections ?? 0) &+ (isNew ? value : 0)
     }
 
     private mutating func readAddresses(_ family: Bytes, _ name: Bytes) {

@@ -7,7 +7,7 @@ extension AccessLogs {
         "response_code": "%RESPONSE_CODE%", "response_code_details": "%RESPONSE_CODE_DETAILS%",
         "response_flags": "%RESPONSE_FLAGS%", "duration": "%DURATION%",
         "upstream_service_time": "%RESP(X-ENVOY-UPSTREAM-SERVICE-TIME)%", "bytes_received": "%BYTES_RECEIVED%",
-        "bytes_sent": "%BYTES_SENT%", "route_name": "%ROUTE_NAME%",
+        "bytes_sent": "%BYTES_SENT%", "route_name": "%ROUTE_NAME%", "caller": "%DOWNSTREAM_PEER_URI_SAN%",
         "connection_termination_details": "%CONNECTION_TERMINATION_DETAILS%",
         "downstream_local_address": "%DOWNSTREAM_LOCAL_ADDRESS%",
         "downstream_remote_address": "%DOWNSTREAM_REMOTE_ADDRESS%", "requested_server_name": "%REQUESTED_SERVER_NAME%",

@@ -44,7 +44,7 @@ public struct DestinationRules: Sendable, Equatable {
     ///   - source: the service's name, as in its certificate.
     ///   - request: nil when requests are not read, as on a TCP connection. Sources with permissions are then denied.
     public func decide(from source: String, request: RequestFacts?) -> Intention.Action {
-        switch self.admission(by: self.intention(from: source)?.rule ?? .action(self.fallback)) {
+        switch self.admission(of: source) {
         case .everything: return .allow
         case .nothing: return .deny
         case .requests(let test):
@@ -59,6 +59,10 @@ public struct DestinationRules: Sendable, Equatable {
         case everything
         /// Requests must be read to know it. So connections whose requests are not read are denied.
         case requests(RequestTest)
+    }
+
+    public func admission(of source: String) -> Admission {
+        self.admission(by: self.intention(from: source)?.rule ?? .action(self.fallback))
     }
 
     /// - Parameter rule: of the intention that applies to the source.

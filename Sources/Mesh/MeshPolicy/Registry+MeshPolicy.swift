@@ -145,13 +145,16 @@ private struct IntentionStamp: Sendable {
 
 extension DestinationRules {
     /// The rules by `service-intentions` entries that are not in a registry.
-    public init(toward destination: String, in entries: [ConfigEntry], fallback: Intention.Action) {
+    /// - Parameter peer: of the sources. Nil for this mesh.
+    public init(
+        toward destination: String, fromPeer peer: String? = nil, in entries: [ConfigEntry], fallback: Intention.Action
+    ) {
         let own = entries.first { ConfigEntry.documentName($0.name) == ConfigEntry.documentName(destination) }
         let everyone = entries.first { $0.name == Intention.anyone }
-        let intentions = [own, everyone].compactMap { $0 }.flatMap(\.intentions).sorted(by: Intention.isAskedBefore)
+        let intentions = [own, everyone].compactMap { $0 }.flatMap(\.allIntentions).filter { $0.peer == peer }
         self.init(
-            intentions: intentions.firstOfEachSource, fallback: fallback,
-            token: own.flatMap { TokenRequirement($0.fields) })
+            intentions: intentions.sorted(by: Intention.isAskedBefore).firstOfEachSource,
+            fallback: peer == nil ? fallback : .deny, token: own.flatMap { TokenRequirement($0.fields) })
     }
 }
 

@@ -4,7 +4,8 @@ import JSON
 import MeshPolicy
 import SwiftProtobuf
 
-/// The filter of Envoy that ends the streams of a caller who has lost access, and no others. Wasm/Filter.swift is its program.
+/// The filter of Envoy that ends the streams of a caller who has lost access, and no others. It also counts the streams of each
+/// caller. Wasm/ has its program.
 ///
 /// Envoy's own means is to drain a filter chain. That ends the streams of all callers, and takes ten minutes unless Envoy's command
 /// line says otherwise. It remains for an Envoy that can't run the filter.
@@ -44,10 +45,12 @@ public struct RevocationFilter {
         }
     }
 
-    public func settings(_ marks: CallerMarks) -> Google_Protobuf_Any {
+    /// - Parameter service: the one whose callers it counts, in the form that `MetricsMessage` reads.
+    public func settings(_ marks: CallerMarks, counting service: String) -> Google_Protobuf_Any {
         let code = JSONValue(["local": JSONValue(["inline_bytes": .string(filterModule)])])
         let plugin: [String: JSONValue] = [
-            "name": .string("revocation"), "root_id": .string(marks.table(for: self.name)),
+            "name": .string((self.readsRequests ? "r" : "c") + service),
+            "root_id": .string(marks.table(for: self.name)),
             // The rules still check each new stream.
             "failure_policy": .string("FAIL_OPEN"),
             "vm_config": JSONValue(["vm_id": .string("revocation"), "code": code]),

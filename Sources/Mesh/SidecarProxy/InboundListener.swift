@@ -36,7 +36,7 @@ struct InboundListener: Sendable {
                 return ready
             }
             let tls = NIOSSLServerHandler._makeSSLServerHandler(context: credentials.server) { certificate, channel in
-                self.admit(certificate, channel, in: credentials.identity.trustDomain)
+                self.admit(certificate, channel, to: credentials.identity)
             }
             // A TLS record has at most 16 KiB.
             let hello = ByteToMessageHandler(reader, maximumBufferSize: 64 * 1024)
@@ -46,11 +46,16 @@ struct InboundListener: Sendable {
 
     /// Fails the TLS handshake when the caller is not allowed, so that no data reaches the service.
     private func admit(
-        _ certificate: NIOSSLCertificate, _ channel: any Channel, in trustDomain: String
+        _ certificate: NIOSSLCertificate, _ channel: any Channel, to own: ServiceIdentity
     ) -> EventLoopFuture<Void> {
         do {
-            let source = try PeerName.service(of: certificate, in: trustDomain).service
-            guard self.state.inbound.admit(channel, from: source) else {
+            let caller: ServiceIdentity = try PeerName.service(of: certificate, in: own.trustDomain)
+            let (source, place): (String, String) = (
+                caller.service, caller.datacenter == own.datacenter ? "" : caller.datacenter
+            )
+            let isAdmitted: Bool = self.state.inbound.admit(channel, from: source)
+            self.state.calls.wasCalled(by: source, at: place, channel, isAdmitted: isAdmitted)
+            guard isAdmitted else {
                 throw PeerName.Refused(description: "no intention allows connections from \(source)")
             }
             return channel.eventLoop.makeSucceededVoidFuture()

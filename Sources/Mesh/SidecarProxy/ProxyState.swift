@@ -9,6 +9,7 @@ final class ProxyState: Sendable {
     let inbound: OpenConnections
     /// Connections from programs on this machine.
     let outbound: OpenConnections
+    let calls: CallCounter
     let logger: Logger
     /// The listener for connections from the mesh; nil until it has opened.
     let listener = Mutex<(any Channel)?>(nil)
@@ -22,7 +23,7 @@ final class ProxyState: Sendable {
     init(_ definition: ProxyDefinition, logger: Logger) {
         self.inbound = OpenConnections(limit: definition.mostInbound ?? definition.mostConnections)
         self.outbound = OpenConnections(limit: definition.mostConnections)
-        self.logger = logger
+        (self.calls, self.logger) = (CallCounter(service: definition.service), logger)
     }
 
     var credentials: ProxyCredentials? { self.held.withLock { $0 } }

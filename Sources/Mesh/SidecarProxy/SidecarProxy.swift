@@ -165,6 +165,7 @@ private actor ProxyRun {
                 await self.follow(AgentRoots.self, "/v1/agent/connect/ca/roots", "roots") { await self.apply($0) }
             },
             Task { await rules.run(leaf: { await self.leaf }, { await self.enforce($0) }) },
+            Task { await self.state.calls.run(proxyID: self.id, self.api, self.logger) },
         ]
         guard let address = self.definition.listen, let application = self.definition.application else { return }
         let (state, ports) = (self.state, self.definition.ports)

@@ -1,3 +1,4 @@
+import CallRecord
 import Logging
 import MeshPolicy
 import NIOCore
@@ -29,14 +30,16 @@ struct UpstreamListener: Sendable {
     /// Tries the instances in order until one accepts the connection.
     /// - Parameter failure: why the last instance did not.
     private func connect(
-        _ channel: any Channel, to candidates: ArraySlice<UpstreamPath.Candidate>, after failure: String? = nil
+        _ channel: any Channel, to candidates: ArraySlice<UpstreamPath.Candidate>,
+        after failure: (target: UpstreamTarget, text: String)? = nil
     ) {
         guard let candidate = candidates.first, let credentials = self.state.credentials else {
             if self.path.warnings.isDue() {
                 self.state.logger.warning(
                     "could not connect to any healthy instance",
-                    metadata: ["service": "\(self.upstream.service)", "reason": "\(failure ?? "there is none")"])
+                    metadata: ["service": "\(self.upstream.service)", "reason": "\(failure?.text ?? "there is none")"])
             }
+            self.count(channel, to: failure?.target, failure: failure == nil ? .noInstance : .unreachable)
             return channel.close(promise: nil)
         }
         // As in Envoy, this includes the TLS handshake.
@@ -63,7 +66,9 @@ struct UpstreamListener: Sendable {
         }
         greeted.whenComplete { result in
             switch result {
-            case .success: ProxyState.join(channel, instance)
+            case .success:
+                self.count(channel, to: candidates.first?.target, failure: nil)
+                ProxyState.join(channel, instance)
             case .failure(let error):
                 instance.close(promise: nil)
                 self.goOn(channel, candidates, error)
@@ -78,7 +83,17 @@ struct UpstreamListener: Sendable {
         self.state.logger.debug(
             "could not connect to an instance",
             metadata: ["service": "\(self.upstream.service)", "address": "\(address)", "reason": "\(error)"])
-        self.connect(channel, to: candidates.dropFirst(), after: "\(address): \(error)")
+        self.connect(
+            channel, to: candidates.dropFirst(), after: candidates.first.map { ($0.target, "\(address): \(error)") })
+    }
+
+    /// - Parameter target: nil if there was none to try.
+    private func count(_ channel: any Channel, to target: UpstreamTarget?, failure: CallCounts.Counter?) {
+        let datacenter: String = (target?.datacenter ?? self.upstream.datacenter).asciiLowercased
+        self.state.calls.called(
+            target?.service ?? self.upstream.service,
+            at: datacenter == self.state.credentials?.identity.datacenter ? "" : datacenter,
+            channel, failure: failure)
     }
 
     /// Accepts only the service of the target. Another service may have taken over the instance's address.

@@ -97,7 +97,7 @@ extension Report {
         let others: [[Finding]] = [
             picture.lagFindings(besides: Set(causes.flatMap(\.subjects))), picture.clockFindings,
             picture.agentFindings, picture.troubleFindings, picture.meshFindings, picture.featureFindings,
-            picture.versionFindings,
+            picture.callFindings, picture.versionFindings,
         ]
         self.init(seen.exclusion.map { [$0] } ?? causes + others.flatMap { $0 })
         self.unseen = picture.unseen

@@ -52,6 +52,8 @@ public struct Unseen: Sendable, Equatable, Codable {
         case why = "Why"
     }
 
+    static let agentsAndMesh: String = "client agents and the mesh"
+
     public init(_ what: String, why: String) {
         self.what = what
         self.why = why

@@ -70,7 +70,12 @@ public struct Report: Sendable, Equatable, Decodable {
         if self.findings.isEmpty {
             let size: String = "\(Words.count(self.servers, "server")), \(Words.count(self.agents, "client agent"))"
             let leader: String = self.leader.isEmpty ? "" : ", \(self.leader) leads"
-            return (["All is well: \(size)\(leader)."] + self.notes + unseen).joined(separator: " ").inOneLine
+            // Without the catalog, the number of agents and the state of the mesh are unknown.
+            let isBlind: Bool = self.unseen.contains { $0.what == Unseen.agentsAndMesh }
+            let verdict: String =
+                isBlind
+                ? "No fault was found at \(Words.count(self.servers, "server"))." : "All is well: \(size)\(leader)."
+            return ([verdict] + self.notes + unseen).joined(separator: " ").inOneLine
         }
         let blocks: [String] = self.findings.map { finding in
             """

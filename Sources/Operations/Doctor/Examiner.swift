@@ -1,5 +1,6 @@
 import AccessPolicy
 import Authentication
+import CallRecord
 import Certificates
 import ClusterAPI
 import Diagnosis
@@ -19,6 +20,7 @@ public final class Examiner: Sendable {
     private let check: SelfCheck
     private let authority: MeshAuthorityService?
     private let checks: [Check]
+    private let failingCalls: @Sendable () async -> [FailingCalls]
     private let machine: MachineTests
     private let started: Instant = SystemClock.now()
     private let notices: AgentNotices = .init()
@@ -31,8 +33,9 @@ public final class Examiner: Sendable {
 
     public init(
         _ server: any ExaminedServer, callers: any CallerDirectory, check: SelfCheck, authority: MeshAuthorityService?,
-        checks: [Check]
+        checks: [Check], failingCalls: @escaping @Sendable () async -> [FailingCalls] = { [] }
     ) {
+        self.failingCalls = failingCalls
         self.server = server
         self.callers = callers
         self.check = check
@@ -97,10 +100,11 @@ public final class Examiner: Sendable {
             await self.catalog.result { await self.readCatalog() }
         }
         async let remarks: Remarks = self.remarks()
+        async let calls: [FailingCalls]? = within(Self.time, self.failingCalls)
         var found: Examination = .init()
         (found.links, found.stalled, found.catalog) = await (links, stalled, catalog ?? nil)
         (found.fastestSync, found.diskFailure) = await (disk.fastest?.inMilliseconds, disk.failure)
-        found.remarks = await remarks
+        (found.remarks, found.failingCalls) = await (remarks, calls.map { Array($0.prefix(Finding.mostSubjects)) })
         found.load = MachineTests.load
         found.troubles[self.server.identity.nodeName] = await own
         self.addAgents(to: &found)

@@ -32,19 +32,18 @@ struct NodeAssembly: Sendable {
         let settings: HTTPAPISettings = RunningAgent.httpSettings(configuration)
         try settings.validate()
         let audit: AuditTrail? = try await AuditPart.open(node)
-        let server: ServerFeatures? = role.server.map { ServerFeatures($0, node) }
+        let server: ServerFeatures? = role.server.map { ServerFeatures($0, node, fallback: settings.intentionFallback) }
         let certificates: AgentMesh = .init(
             node, local, callers: callers, links: server?.links, readTimeout: settings.readTimeout)
         let listeners: ListenerCertificates = .init(node, mesh: certificates)
-        let traffic: TrafficReporter = .init(node)
+        let calls: CallReporter = .init(node, keeper: server?.calls)
         let proxies: AgentProxies = .init(
             node, agent: local, credentials: certificates.manager, fallback: settings.intentionFallback,
             callers: callers,
-            audit: audit, tally: traffic.tally, certificates: listeners)
-        let mesh: NodeMesh = .init(certificates: certificates, sidecars: proxies, traffic: traffic.store)
+            audit: audit, tally: calls.tally, certificates: listeners)
+        let mesh: NodeMesh = .init(certificates: certificates, sidecars: proxies, reporter: calls)
         let doctor: AgentDoctor = .init(
-            node, local: local, mesh: mesh, callers: callers, backups: server?.backups, migration: succession.migration,
-            tally: traffic.tally)
+            node, local: local, mesh: mesh, callers: callers, backups: server?.backups, migration: succession.migration)
         let readiness: NodeReadiness = .init(node)
         let routes: RouteTable = .complete(
             agent: local, snapshot: server?.snapshots ?? NoSnapshots(), debug: server?.debug ?? NoDebugAPI(),
@@ -77,7 +76,7 @@ struct NodeAssembly: Sendable {
             Job { await RemovalWatcher(agent: local).run(as: role) },
             access,
             access.uses.map { AccessUseReporter(node, $0, agent: local, callers: callers) },
-            traffic,
+            calls,
             kubernetes,
             proxies,
             Job(doctor.work),

@@ -1,9 +1,12 @@
 import AccessPolicy
 import AgentConfig
 import Backups
+import Calls
 import ClusterAPI
+import Diagnosis
 import Federation
 import IdentityProviders
+import MeshPolicy
 import OperatorRoutes
 import Peering
 import Server
@@ -19,9 +22,14 @@ struct ServerFeatures: Sendable {
     let identities: any IdentityProviders
     let links: DatacenterLinks
     let peerings: Peerings
+    let calls: CallKeeper
 
-    init(_ server: Server, _ node: NodeContext) {
+    init(_ server: Server, _ node: NodeContext, fallback: Intention.Action) {
         self.server = server
+        self.calls = CallKeeper(
+            server, clusterID: server.clusterID, fallback: fallback,
+            term: { server.isLeader ? server.leaderInTerm?.term : nil },
+            isServer: { name in server.raftServerStatus.members.contains { $0.name == name } }, logger: node.logger)
         let files: FarViewFiles = .init(
             in: node.configuration.dataDirectory, sealer: server.nodeSealer, logger: node.logger)
         self.links = DatacenterLinks(
@@ -34,7 +42,7 @@ struct ServerFeatures: Sendable {
         self.snapshots = ServerSnapshots(
             server: server, scheduler: self.backups,
             formerStates: FormerStates(server, in: node.configuration.dataDirectory),
-            eraser: self.eraser, logger: node.logger)
+            eraser: self.eraser, calls: self.calls, logger: node.logger)
         self.debug = ServerDebug(server: server)
         self.entries = BootstrapEntries(server: server, logger: node.logger)
         self.identities = IdentityVerifier(sealer: server.sealer, logger: node.logger)

@@ -1,4 +1,5 @@
 import Backups
+import Calls
 import Certificates
 import ClusterAPI
 import ConsulImport
@@ -24,11 +25,13 @@ struct ServerSnapshots: SnapshotAPI {
     let scheduler: BackupScheduler
     let formerStates: FormerStates
     let eraser: Eraser
+    let calls: CallKeeper
     let logger: Logger
 
     var scheduled: BackupStatus { self.scheduler.status }
 
     func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot {
+        if !stale { await self.calls.saveAtLeader() }
         let backup = try await self.server.backup(stale: stale)
         return SavedSnapshot(index: backup.index.rawValue, bytes: BodyStream(next: backup.archive))
     }

@@ -132,7 +132,8 @@ struct ConfigWrite: AsyncParsableCommand {
         let client: APIClient = try self.api.client()
         // The server judges the entry. It may be of a later version.
         let new: ConfigEntry? = try? ConfigEntry(reading: entry)
-        let interruptions: [String] = await client.interruptions(of: name, becoming: new)
+        var interruptions: [String] = await client.interruptions(of: name, becoming: new)
+        if name.hasIntentions { interruptions += await client.stoppedCallers(by: PlannedChange(entries: [entry.json])) }
         let trial: EntryTrial = .init(of: name, json: entry.json, client)
         if self.isDry {
             for problem in try await trial.cuts(isChecked: true) + (new?.settingsWithoutEffect ?? []) + interruptions {
@@ -218,7 +219,10 @@ struct ConfigDelete: AsyncParsableCommand {
             try self.filename.map { try EntryName(of: EntryFile.read($0)) }
             ?? EntryName(kind: self.kind, name: self.name)
         let client: APIClient = try self.api.client()
-        let interruptions: [String] = await client.interruptions(of: entry, becoming: nil)
+        var interruptions: [String] = await client.interruptions(of: entry, becoming: nil)
+        if entry.hasIntentions {
+            interruptions += await client.stoppedCallers(by: PlannedChange(deletedEntries: [entry.name]))
+        }
         _ = try await EntryTrial(deleting: entry, client).confirmCuts()
         let answer = try await client.demand(
             .DELETE, entry.path, query: self.cas ? [("cas", "\(self.modifyIndex)")] : [],

@@ -5,7 +5,8 @@ struct ConnectCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "connect", abstract: "Works with the service mesh",
         subcommands: [
-            ConnectCA.self, ConnectEnvoy.self, ConnectExplain.self, ConnectExpose.self, ConnectProxy.self,
+            ConnectCA.self, ConnectCalls.self, ConnectEnvoy.self, ConnectExplain.self, ConnectExpose.self,
+            ConnectProxy.self,
             ConnectRedirectTraffic.self, ConnectStatus.self,
         ])
 }

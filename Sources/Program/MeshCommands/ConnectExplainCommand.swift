@@ -2,6 +2,7 @@ import APIAnswers
 import APIClient
 import APIModel
 import ArgumentParser
+import CallRecord
 import MeshPolicy
 import NIOCore
 import SidecarProxy
@@ -83,11 +84,24 @@ struct ConnectExplain: AsyncParsableCommand {
             doubts = try await agent.bypasses(used, from: caller)
         }
         if doubts.isEmpty, !fails { notes += Self.notes(on: branches) }
-        return ConnectionReport(
+        // A deny is in the report already, and may concern other requests.
+        let reached: [ConnectionReport.Target] = used.flatMap(\.Targets)
+        let failing: [String] = await agent.client.failingCalls(from: origin.name).filter { one in
+            one.Cause != .denied && one.SourcePeer == origin.peer
+                && reached.contains {
+                    $0.Service.asciiLowercased == one.Destination
+                        && [nil, $0.Subset.asciiLowercased].contains(one.Subset)
+                }
+        }.map(\.sentence)
+        var report: ConnectionReport = .init(
             Source: source, Destination: destination, Protocol: chain.Protocol,
             Request: request.map { .init(Method: $0.method, Path: $0.path) },
             Route: walk.route.map { .init(Place: $0.place, Count: $0.count, Match: $0.match.text) }, Ways: branches,
             Notes: notes, Doubts: doubts.isEmpty ? nil : doubts, Works: !fails && doubts.isEmpty)
+        if !failing.isEmpty {
+            (report.Failing, report.Works, report.Notes, report.Doubts) = (failing, false, notes + doubts, nil)
+        }
+        return report
     }
 
     private func origin() throws -> IntentionSource {

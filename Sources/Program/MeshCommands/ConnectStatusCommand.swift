@@ -1,7 +1,9 @@
 import APIAnswers
 import APIClient
 import ArgumentParser
+import NIOCore
 import Terminal
+import Units
 
 struct ConnectStatus: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -18,11 +20,22 @@ struct ConnectStatus: AsyncParsableCommand {
         if self.api.format == .json { return Output.line(answer.text) }
         let proxies = try answer.decoded([ProxyStatus].self)
         for line in await AuthorityReport.lines(from: client) { Output.line(line) }
-        Self.show(proxies)
+        var services: [String: [String]?]?
+        if proxies.contains(where: { !$0.Unreachable.isEmpty }) {
+            services = try? await client.send(
+                .GET, "/v1/catalog/services", query: [("stale", nil)], timeout: .seconds(1)
+            )
+            .decoded([String: [String]?].self)
+        }
+        Self.show(proxies, services: Set(services?.keys.map(\.asciiLowercased) ?? []))
+        let failing: [FailingRow] = await client.failingCalls()
+        for one in failing.prefix(20) { Output.line("Failing now: \(one.sentence.printable)") }
+        if failing.count > 20 { Output.line("So are \(failing.count - 20) more pairs. serai connect calls lists all.") }
         await client.warnOfOutdatedProxies(of: "*", isAfterWrite: false)
     }
 
-    private static func show(_ proxies: [ProxyStatus]) {
+    /// - Parameter services: the names in the catalog, in lower case.
+    private static func show(_ proxies: [ProxyStatus], services: Set<String>) {
         if proxies.isEmpty { return Output.line("No Envoy is connected to this agent.") }
         let types = ["clusters", "endpoints", "listeners", "routes", "secrets"]
         var rows = [
@@ -56,7 +69,7 @@ struct ConnectStatus: AsyncParsableCommand {
                         + "time. Start Envoy 1.38 or later with a new bootstrap, and without LimitAS or MemoryDenyWriteExecute."
                 )
             }
-            for upstream in Set(proxy.Unreachable.map(Self.upstream)).sorted() {
+            for upstream in Set(proxy.Unreachable.map { Self.upstream($0, among: services) }).sorted() {
                 Output.line(
                     "\(proxy.ProxyID) has the upstream \(upstream), which has no healthy instance in the mesh"
                 )
@@ -76,12 +89,13 @@ struct ConnectStatus: AsyncParsableCommand {
     }
 
     /// For example `api`, or `api (subset v1)` for the cluster `v1.api.default.dc1.internal.…`.
-    private static func upstream(_ cluster: String) -> String {
+    private static func upstream(_ cluster: String, among services: Set<String>) -> String {
         let name = cluster.split(separator: "~").last ?? ""
         let labels = name.split(separator: ".")
         if labels.count == 6, labels[3] == "external" { return "\(labels[0]) (peer \(labels[2]))" }
-        // Without a subset, there are six labels.
+        // Without a subset, there are six labels. The name of a service may have dots, too.
         guard labels.count > 6 else { return String(labels.first ?? "") }
+        if case let whole = labels.dropLast(5).joined(separator: "."), services.contains(whole) { return whole }
         return "\(labels[1]) (subset \(labels[0]))"
     }
 }

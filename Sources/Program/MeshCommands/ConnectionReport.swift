@@ -81,6 +81,8 @@ public struct ConnectionReport: Codable, Sendable {
     public var Doubts: [String]?
     /// True if every request is known to get through.
     public var Works: Bool
+    /// The real calls on these ways that keep failing.
+    public var Failing: [String]?
 }
 
 extension ConnectionReport {
@@ -94,6 +96,7 @@ extension ConnectionReport {
         for branch in self.Ways { lines += branch.lines(isOnly: self.Ways.count == 1) }
         lines += self.Notes.map { "Note: \($0)" }
         lines += (self.Doubts ?? []).map { "Not certain: \($0)" }
+        lines += (self.Failing ?? []).map { "Failing now: \($0)" }
         lines.append(self.result)
         return lines.joined(separator: "\n")
     }
@@ -101,6 +104,9 @@ extension ConnectionReport {
     private var result: String {
         if self.Doubts != nil { return "Result: it could not be determined." }
         if self.Works { return "Result: it gets through." }
+        if self.Failing != nil, self.failing == 0 {
+            return "Result: the configuration lets it through, but real calls fail."
+        }
         if self.Ways.allSatisfy({ !$0.works }) { return "Result: it fails." }
         return "Result: \(Self.percent(self.failing)) of these requests fail."
     }

@@ -13,7 +13,7 @@ struct IntentionCommand: AsyncParsableCommand {
         commandName: "intention", abstract: "Manages which services may connect to which",
         subcommands: [
             IntentionCheck.self, IntentionCreate.self, IntentionDelete.self, IntentionGet.self, IntentionList.self,
-            IntentionMatch.self, IntentionPlan.self,
+            IntentionMatch.self, IntentionPlan.self, IntentionSuggest.self, IntentionUnused.self,
         ])
 }
 
@@ -105,6 +105,7 @@ struct IntentionCreate: AsyncParsableCommand {
         let bodies = self.file ? try self.arguments.map(self.read) : [try self.fromFlags()]
         let client = try self.api.client()
         var destinations: Set<String> = []
+        let stopped: [String] = await self.stoppedCallers(by: bodies, client)
         for body in bodies {
             let intention: IntentionRow = try self.intention(in: body)
             destinations.insert(intention.DestinationName)
@@ -138,10 +139,19 @@ struct IntentionCreate: AsyncParsableCommand {
             self.api.showStep("Created: \(intention.text)")
         }
         self.api.showAllDone()
+        for warning in stopped { Output.error("Warning: \(warning)") }
         for destination in destinations.sorted() {
             await client.warnOfResource(owning: destination)
             await client.warnOfOutdatedProxies(of: destination)
         }
+    }
+
+    private func stoppedCallers(by bodies: [Data], _ client: APIClient) async -> [String] {
+        // An allow stops nobody. Permissions may stop any request, so they count as a deny.
+        let rows: [IntentionRow] = bodies.compactMap { try? self.intention(in: $0) }.filter { $0.Action != "allow" }
+        if rows.isEmpty { return [] }
+        let change: PlannedChange = .init(intentions: rows.map { ($0.source, $0.DestinationName, .deny) })
+        return await client.stoppedCallers(by: change, isCertain: rows.allSatisfy { $0.Action == "deny" })
     }
 
     private func intention(in body: Data) throws -> IntentionRow {
@@ -217,7 +227,12 @@ struct IntentionDelete: AsyncParsableCommand {
         let found: AgentReply = try await IntentionPath.find(self.arguments, client)
         let failing = "Error deleting the intention"
         // The entry ends with its last intention.
-        if let old = try? found.decoded(IntentionRow.self) { await client.warnOfResource(owning: old.DestinationName) }
+        var stopped: [String] = []
+        if let old = try? found.decoded(IntentionRow.self) {
+            await client.warnOfResource(owning: old.DestinationName)
+            stopped = await client.stoppedCallers(
+                by: PlannedChange(intentions: [(old.source, old.DestinationName, nil)]))
+        }
         if self.arguments.count == 1 {
             try await client.demand(
                 .DELETE, "\(IntentionPath.all)/\(PercentEncoding.of(self.arguments[0]))", failing: failing
@@ -228,6 +243,7 @@ struct IntentionDelete: AsyncParsableCommand {
             ).showWarning()
         }
         self.api.showDone("Intention deleted.")
+        for warning in stopped { Output.error("Warning: \(warning)") }
         guard let old = try? found.decoded(IntentionRow.self) else {
             return Output.error(
                 "Warning: the old intention could not be read, so it is unknown whether all proxies have this change"

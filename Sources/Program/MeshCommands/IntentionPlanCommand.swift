@@ -1,140 +1,103 @@
 import APIAnswers
 import APIClient
 import ArgumentParser
+import FoundationEssentials
 import HCL
 import MeshPolicy
 import Terminal
+import Units
 
-/// Compares the calls of the last day with the intentions before and after a change.
+/// Compares the recorded calls with the intentions before and after a change.
 struct IntentionPlan: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "plan", abstract: "Shows which calls of the last day a change would allow or deny",
+        commandName: "plan", abstract: "Shows which recorded calls a change would allow or deny",
         discussion: """
-            The change is a file with a service-intentions entry, or a source and a destination that are to be allowed. \
-            Nothing is written. Only calls through Envoy are known.
+            The change is files with service-intentions entries, or a source and a destination that are to be allowed. \
+            Nothing is written. Exit code: 0 if no known call would be cut, 3 if one would, 1 if the plan failed.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
-    @Flag(name: .customLong("deny"), help: "Deny the connections from source to destination.") var deny = false
-    @Argument(help: .init("A file, or source and destination.", valueName: "file, or source and destination"))
+    @Flag(name: .customLong("allow"), help: "Allow the calls from source to destination (the default).")
+    var allow: Bool = false
+    @Flag(name: .customLong("deny"), help: "Deny the calls from source to destination.") var deny: Bool = false
+    @Flag(name: .customLong("delete"), help: "Delete the intention from source to destination, or the files' entries.")
+    var delete: Bool = false
+    @Option(
+        name: .customLong("delete-entry"),
+        help: .init("Also delete all intentions of this destination; repeatable.", valueName: "service"))
+    var deletedEntries: [String] = []
+    @OptionGroup var since: SinceOption
+    @Argument(help: .init("Files, or source and destination.", valueName: "files, or source and destination"))
     var arguments: [String] = []
 
-    private struct Row: Encodable {
-        var Source: String
-        var Destination: String
-        var Requests: UInt64
-        var Connections: UInt64
-        var Now: String
-        var Then: String
-    }
-
     func run() async throws {
-        let client = try self.api.client()
-        let entries = try await self.entries(client)
-        let changed = try self.changed(entries)
-        let fallback = try await self.fallback(client)
-        let answer = try await client.demand(
-            .GET, "/v1/internal/traffic", failing: "Error reading the calls of the last day"
-        ).decoded(TrafficList.self)
-        let rows = answer.Pairs.compactMap { pair -> Row? in
-            let now = Decision(entries, from: pair.Source, to: pair.Destination, fallback)
-            let then = Decision(changed, from: pair.Source, to: pair.Destination, fallback)
-            if now == then { return nil }
-            return Row(
-                Source: pair.Source, Destination: pair.Destination, Requests: pair.Requests,
-                Connections: pair.Connections, Now: now.text, Then: then.text)
+        let change: PlannedChange = try self.change()
+        let calls: MeshCalls = try await self.api.client().meshCalls(since: self.since.text, after: change)
+        if self.api.format == .json {
+            Output.line(try JSONText.indented(calls.rows))
+        } else if calls.rows.isEmpty {
+            Output.line(calls.isComplete ? "No call would change." : "No call that is known would change.")
+        } else {
+            let head: [String] = ["Source", "Destination", "Open", "Calls", "Last seen", "Now", "Then"]
+            Output.print(
+                table: [head]
+                    + calls.rows.map {
+                        [
+                            $0.sourceText, $0.destinationText, "\($0.Open)", "\($0.Calls)", $0.lastSeenText,
+                            $0.Now ?? "", $0.Then ?? "",
+                        ]
+                    })
         }
-        if self.api.format == .json { return Output.line(try JSONText.indented(rows)) }
-        for name in answer.MissingServers {
-            Output.error("The calls that \(name) knows are missing: it does not respond.")
+        for name in calls.unknown {
+            Output.error("Warning: no service \"\(name.printable)\" is known. Check its spelling.")
         }
-        if answer.Pairs.isEmpty {
-            return Output.line("No calls are known. Sidecars count them since their last start.")
-        }
-        if rows.isEmpty { return Output.line("No call of the last day would change.") }
-        Output.print(
-            table: [["Source", "Destination", "Requests", "Connections", "Now", "Then"]]
-                + rows.map { [$0.Source, $0.Destination, "\($0.Requests)", "\($0.Connections)", $0.Now, $0.Then] })
+        for note in calls.notes { Output.error(note.printable) }
+        if calls.rows.contains(where: { $0.Cuts == true }) { throw CommandFailure("", code: 3) }
     }
 
-    private func entries(_ client: APIClient) async throws -> [ConfigEntry] {
-        let answer = try await client.demand(
-            .GET, "/v1/config/service-intentions", failing: "Error reading the intentions")
-        // A document must be an object.
-        let bytes = Array(#"{"Entries":"#.utf8) + answer.body + Array("}".utf8)
-        let value = try HCLDocument.parse(bytes, syntax: .json, file: "the response")
-        guard case .list(let list)? = value["Entries"]?.content else { return [] }
-        return try list.map { try Self.entry($0) }
-    }
-
-    private static func entry(_ value: HCLValue) throws -> ConfigEntry {
-        do throws(ConfigEntryError) {
-            return try ConfigEntry(reading: value)
-        } catch {
-            throw CommandFailure("Error: \(error.text)")
+    private func change() throws -> PlannedChange {
+        if [self.allow, self.deny, self.delete].count(where: { $0 }) > 1 {
+            throw CommandFailure("Error: only one of -allow, -deny and -delete may be given")
         }
-    }
-
-    /// The entries after the change.
-    private func changed(_ entries: [ConfigEntry]) throws -> [ConfigEntry] {
-        let entry: ConfigEntry
-        switch self.arguments.count {
-        case 1:
-            if self.deny { throw CommandFailure("Error: -deny needs a source and a destination") }
-            entry = try Self.entry(try EntryFile.read(self.arguments[0]))
-            guard entry.kind == .serviceIntentions else {
+        var change: PlannedChange = .init(deletedEntries: self.deletedEntries)
+        if self.arguments.count == 2, !self.arguments.contains(where: Self.looksLikeFile) {
+            if !self.allow, !self.deny, !self.delete, self.arguments.allSatisfy(Self.isFile) {
                 throw CommandFailure(
-                    "Error: the file must have the Kind service-intentions, not \(entry.kind.rawValue)")
+                    "Error: both arguments are also files. Write them as ./NAME, or run this in another folder")
             }
-        case 2:
-            guard IntentionSource(self.arguments[0]).peer == nil else {
-                throw CommandFailure("Error: calls from peers are not counted. Use `serai intention check`")
-            }
-            let intention = Intention(
-                source: self.arguments[0], destination: self.arguments[1],
-                rule: .action(self.deny ? .deny : .allow))
-            let known = entries.first { sameName($0.name, intention.destination) }
-            let others = known?.intentions.filter { !sameName($0.source, intention.source) } ?? []
+            change.intentions = [(self.arguments[0], self.arguments[1], self.delete ? nil : self.deny ? .deny : .allow)]
+            return change
+        }
+        if self.allow || self.deny { throw CommandFailure("Error: -allow and -deny need a source and a destination") }
+        if self.arguments.isEmpty, self.deletedEntries.isEmpty {
+            throw CommandFailure("Error: command requires files, or exactly two arguments: source and destination")
+        }
+        var files: [String: String] = [:]
+        for path in self.arguments {
+            let value: HCLValue = try EntryFile.read(path)
+            let entry: ConfigEntry
             do throws(ConfigEntryError) {
-                guard
-                    let made = try ConfigEntry.holding(
-                        others + [intention], toward: intention.destination, replacing: known)
-                else { return entries }
-                entry = made
+                entry = try ConfigEntry(reading: value)
             } catch {
-                throw CommandFailure("Error: \(error.text)")
+                throw CommandFailure("Error: \(path): \(error.text)")
             }
-        default:
-            throw CommandFailure("Error: command requires a file, or exactly two arguments: source and destination")
+            guard entry.kind == .serviceIntentions else {
+                throw CommandFailure("Error: \(path) must have the Kind service-intentions, not \(entry.kind.rawValue)")
+            }
+            if let other = files.updateValue(path, forKey: entry.documentName) {
+                throw CommandFailure("Error: \(other) and \(path) both have the intentions of \(entry.name). Join them")
+            }
+            if self.delete { change.deletedEntries.append(entry.name) } else { change.entries.append(value.json) }
         }
-        return entries.filter { !sameName($0.name, entry.name) } + [entry]
+        return change
     }
 
-    /// Returns the action that applies if no intention matches.
-    private func fallback(_ client: APIClient) async throws -> Intention.Action {
-        let answer = try await client.demand(
-            .GET, "/v1/connect/intentions/check",
-            query: [("source", "-"), ("destination", "-"), ("explain", nil)], failing: "Error checking the default"
-        ).decoded(IntentionVerdict.self)
-        return answer.Default == "allow" ? .allow : .deny
-    }
-}
-
-private func sameName(_ left: String, _ right: String) -> Bool { left.lowercased() == right.lowercased() }
-
-/// Says which requests one service may send to another.
-private struct Decision: Equatable {
-    private var admission: DestinationRules.Admission
-
-    init(_ entries: [ConfigEntry], from source: String, to destination: String, _ fallback: Intention.Action) {
-        let rules = DestinationRules(toward: destination, in: entries, fallback: fallback)
-        self.admission = rules.admission(by: rules.intention(from: source)?.rule ?? .action(fallback))
+    private static func looksLikeFile(_ text: String) -> Bool {
+        text == "-" || [".json", ".hcl"].contains(where: text.asciiLowercased.hasSuffix)
+            || text.contains("/") && IntentionSource(text).peer == nil
     }
 
-    var text: String {
-        switch self.admission {
-        case .nothing: "denied"
-        case .everything: "allowed"
-        case .requests: "some requests"
-        }
+    private static func isFile(_ path: String) -> Bool {
+        var isFolder: Bool = false
+        return FileManager.default.fileExists(atPath: path, isDirectory: &isFolder) && !isFolder
     }
 }

@@ -94,8 +94,8 @@ import Units
         for (status, isDone) in cases {
             let server = Server(status: status)
             #expect(await server.send(.accessUses(AccessUseReport())) == isDone)
-            #expect(await server.send(.traffic([])) == isDone)
-            #expect(server.lines == ["PUT /v1/internal/acl/uses", "PUT /v1/internal/traffic"])
+            #expect(await server.send(.heldIntentions([])) == isDone)
+            #expect(server.lines == ["PUT /v1/internal/acl/uses", "PUT /v1/internal/connect/held"])
         }
     }
 }

@@ -157,7 +157,11 @@ extension AccessRow {
         .init("GET /v1/connect/outdated-proxies", "", answer: "404"),
         .open("GET /v1/internal/connect/held", answer: "403 "),
         .open("PUT /v1/internal/connect/held", answer: "403 "),
-        .open("PUT /v1/internal/traffic", answer: "403 "),
+        .open("PUT /v1/internal/calls", answer: "403 "),
+        .open("POST /v1/internal/calls", answer: "403 "),
+        .init("GET /v1/connect/calls", "", answer: "404"),
+        .init("POST /v1/connect/calls/plan", "", answer: "400"),
+        .init("POST /v1/agent/connect/calls/*", "service:write web", answer: nil),
         .init("GET /v1/internal/ui/services", "node:read n1,service:read web", lacking: .hides(#""Name":"web""#)),
         .init("GET /v1/internal/ui/gateway-services-nodes/*", "service:read web"),
     ]

@@ -52,7 +52,7 @@ import Testing
         "connect": ["GET /v1/query/*"],
         "destination": [
             "GET /v1/connect/intentions/check", "GET /v1/connect/intentions/exact", "PUT /v1/connect/intentions/exact",
-            "DELETE /v1/connect/intentions/exact", "GET /v1/connect/outdated-proxies",
+            "DELETE /v1/connect/intentions/exact", "GET /v1/connect/outdated-proxies", "GET /v1/connect/calls",
         ],
         "id": [
             "DELETE /v1/operator/raft/peer", "POST /v1/operator/raft/transfer-leader",
@@ -75,10 +75,13 @@ import Testing
         "segment": ["GET /v1/coordinate/nodes", "GET /v1/coordinate/node/*", "GET /v1/agent/members"],
         "service": ["GET /v1/operator/journal", "PUT /v1/event/fire/*"],
         "servicename": ["GET /v1/acl/tokens"],
-        "since": ["GET /v1/internal/acl/dry-run", "GET /v1/operator/journal", "GET /v1/operator/journal/undo"],
+        "since": [
+            "GET /v1/internal/acl/dry-run", "GET /v1/operator/journal", "GET /v1/operator/journal/undo",
+            "GET /v1/connect/calls", "POST /v1/connect/calls/plan", "GET /v1/internal/traffic",
+        ],
         "source": [
             "GET /v1/connect/intentions/check", "GET /v1/connect/intentions/exact", "PUT /v1/connect/intentions/exact",
-            "DELETE /v1/connect/intentions/exact",
+            "DELETE /v1/connect/intentions/exact", "GET /v1/connect/calls",
         ],
         "until": ["GET /v1/operator/journal", "GET /v1/operator/journal/undo"],
     ]

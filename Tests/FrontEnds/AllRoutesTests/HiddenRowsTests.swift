@@ -62,6 +62,8 @@ enum HiddenRowsException: CaseIterable {
         "GET /v1/operator/doctor", "GET /v1/internal/doctor",
         // Their rows come from running proxies. test_mesh_arrival.py hides them.
         "GET /v1/connect/outdated-proxies", "GET /v1/internal/connect/held",
+        // The same, in test_mesh_traffic.py. Only servers may ask for the whole record.
+        "GET /v1/connect/calls", "POST /v1/connect/calls/plan", "POST /v1/internal/calls",
         // It needs permission to write. test_undo.py hides records from it.
         "GET /v1/operator/journal/undo",
         // It needs a node's certificate.

@@ -1,7 +1,11 @@
 import APIFixtures
+import CallRecord
+import Calls
 import ClusterAPI
 import HTTPAPI
 import LocalAgent
+import Logging
+import MeshPolicy
 import MeshRoutes
 import Synchronization
 import TestSupport
@@ -56,7 +60,6 @@ final class HiddenRowsWorld {
     private let seesOwnNode: Bool
     private(set) var management = ""
     private let mesh: ConnectFixture
-    private let traffic = TrafficStore()
     private let streams = Streams()
     /// The id of a session on a hidden node, once there is one.
     private(set) var hiddenSession = "00000000-0000-4000-8000-000000000000"
@@ -76,7 +79,12 @@ final class HiddenRowsWorld {
         services.seen += services.seen.map { "\($0)-proxy" } + ["lone", "way-in", "way-out"]
         self.seesOwnNode = nodes.seen.contains("s1")
         self.mesh = ConnectFixture(self.access.fixture)
-        self.access.fixture.serverMesh.change { [traffic = self.traffic] in $0.traffic = traffic }
+        let calls = (try? self.access.fixture.server.server).map {
+            CallKeeper(
+                $0, clusterID: "", fallback: .deny, term: { 1 }, isServer: { _ in false },
+                logger: Logger(label: "calls"))
+        }
+        self.access.fixture.serverMesh.change { $0.calls = calls }
         self.access.fixture.mesh.change { [streams = self.streams] in
             $0.proxies = { streams.all.withLock { Array($0.values) } }
         }
@@ -230,10 +238,12 @@ final class HiddenRowsWorld {
                 }
             },
             Row(isSeen: isSeen, shownBy: ["internal/traffic"]) { _ in
-                var counts = TrafficCounts()
-                counts.requests = 1
-                let pair = TrafficPair(source: service, destination: self.services.seen[1])
-                self.traffic.record([pair: counts], at: SystemClock.wallTime() / 1_000_000_000)
+                var (calls, outbox) = (CallTable(), CallOutbox(run: .random(in: 0...UInt64.max)))
+                calls.add(
+                    CallCounts([.requests: 1]), to: CallPair(source: service, destination: self.services.seen[1]), at: 0
+                )
+                outbox.add(calls)
+                #expect(await self.access.fixture.serverMesh.calls?.take(outbox.report(at: 0), of: "s1") != nil)
             },
         ]
     }

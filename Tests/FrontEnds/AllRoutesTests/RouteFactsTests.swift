@@ -25,15 +25,17 @@ struct RouteFactsTests {
         #expect(
             silent.map(\.name).sorted() == [
                 "POST /v1/acl/oidc/auth-url", "POST /v1/acl/templated-policy/preview/*",
-                "POST /v1/agent/connect/authorize", "POST /v1/discovery-chain/*", "POST /v1/internal/acl/authorize",
-                "POST /v1/internal/acl/explain", "POST /v1/internal/connect/rules/*", "POST /v1/snapshot/plan",
+                "POST /v1/agent/connect/authorize", "POST /v1/agent/connect/calls/*", "POST /v1/connect/calls/plan",
+                "POST /v1/discovery-chain/*", "POST /v1/internal/acl/authorize",
+                "POST /v1/internal/acl/explain", "POST /v1/internal/calls", "POST /v1/internal/connect/rules/*",
+                "POST /v1/snapshot/plan",
                 "POST /v1/snapshot/preview",
-                "PUT /v1/internal/acl/outdated", "PUT /v1/internal/acl/uses",
+                "PUT /v1/internal/acl/outdated", "PUT /v1/internal/acl/uses", "PUT /v1/internal/calls",
                 "PUT /v1/internal/connect/certificate", "PUT /v1/internal/connect/held",
                 "PUT /v1/internal/connect/sign", "PUT /v1/internal/doctor",
                 "PUT /v1/internal/migration/active", "PUT /v1/internal/migration/copy",
                 "PUT /v1/internal/migration/status",
-                "PUT /v1/internal/migration/writes", "PUT /v1/internal/removals", "PUT /v1/internal/traffic",
+                "PUT /v1/internal/migration/writes", "PUT /v1/internal/removals",
             ])
     }
 

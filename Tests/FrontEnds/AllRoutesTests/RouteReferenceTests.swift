@@ -306,6 +306,12 @@ extension RouteReference {
             "DELETE /v1/connect/intentions/*", "PUT /v1/connect/intentions/exact", "DELETE /v1/connect/intentions/exact"
         ),
         Sentence("None. The reason of a failure needs `operator:read`", "GET /v1/connect/ca/status"),
+        Sentence(
+            "Shows the pairs with `service:read` for both services, or with `service:write` or `intention:write` for the destination",
+            "GET /v1/connect/calls"),
+        Sentence(
+            "`intention:read` for each destination. Shows the pairs as `/v1/connect/calls` does",
+            "POST /v1/connect/calls/plan"),
         Sentence("Shows the proxies of services with `intention:read`", "GET /v1/connect/outdated-proxies"),
         Sentence("`service:write` for the `Target`", "POST /v1/agent/connect/authorize"),
         Sentence("None. The node's name needs `node:read`", "GET /v1/agent/connect/xds"),

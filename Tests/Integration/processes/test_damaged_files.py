@@ -86,7 +86,6 @@ SERVER = [
         Row("raft/journal.db", unsaid=ALL),
         Row("raft/journal.db-wal", unsaid=ALL),
         cache("used-rights.json", "a bit elsewhere"),
-        cache("traffic.json", "a bit elsewhere"),
     ],
     LOCAL,
 ]
@@ -140,7 +139,7 @@ def victims(cluster: Cluster, envoy):
     for node in (server, agent):
         node.put("/v1/agent/token/dns", {"Token": cluster.dns_secret})
         node.dig("api.service.consul")
-    eventually(lambda: web.reaches("api") and "web" in server.ask("/v1/internal/traffic?since=10m").text, pause=1)
+    web.reaches("api")
     eventually(lambda: all(row.newest(agent) for lane in AGENT for row in lane))
     for process in mesh.processes:
         process.kill()

@@ -1,5 +1,5 @@
+import CallRecord
 import EnvoyMetrics
-import LocalAgent
 import TestSupport
 import Testing
 
@@ -26,9 +26,28 @@ struct MetricsMessageTests {
     @Test func onlyTheCountersOfClustersAreRead() throws {
         let found = try #require(MetricsMessage(self.message))
         #expect(found.proxy == "web-proxy")
-        var (api, db) = (TrafficCounts(), TrafficCounts())
-        (api.requests, api.failures, db.connections) = (12, 3, 2)
-        #expect(found.counts == ["api": api, "db": db])
+        let (api, db) = (
+            ClusterCounts([.completed: 12, .serverErrors: 3, .active: 9]), ClusterCounts([.connections: 2])
+        )
+        #expect(found.clusters == ["api": api, "db": db])
+    }
+
+    @Test func aProxyNamesOnlyTheCallersOfItsOwnServices() throws {
+        let names = [
+            "r.db/dc/dc1/svc/web", "e.db/dc/dc1/svc/web", "e.db/dc/dc2/svc/web", "d.db@west/dc/dc1/svc/a%2Fb", "c.db",
+            "r.api/dc/dc1/svc/web",
+        ]
+        let found = try #require(MetricsMessage(names.flatMap { self.family("wasmcustom.0serai." + $0, 2) }))
+        var proxy = CountingProxy(service: "db")
+        (proxy.datacenter, proxy.destinations) = ("dc1", ["db"])
+        let rows = CountedCalls(found, isFirst: false, by: proxy).calls.news.all
+        let wanted: [CallPair: CallCounts] = [
+            CallPair(source: "web", destination: "db"): CallCounts([.receivedRequests: 2]),
+            CallPair(source: "web", destination: "db", sourcePlace: "dc2"): CallCounts([.receivedErrors: 2]),
+            CallPair(source: "a/b", destination: "db", sourcePlace: "peer:west"): CallCounts([.denied: 2]),
+            CallPair(gapOf: "db"): CallCounts(),
+        ]
+        #expect(Dictionary(uniqueKeysWithValues: rows.map { ($0.pair, $0.row.counts) }) == wanted)
     }
 
     @Test func theAddressesOfServicesOutsideAreRead() throws {

@@ -334,7 +334,6 @@ final class Stage {
             case .pauseFetching(let reference, _, let pause):
                 self.lines.append("pause fetching \(reference.name) for \(pause)")
             case .nameLeaf(let service, let names): self.lines.append("name the leaf of \(service): \(names)")
-            case .count(let counts, let pair): self.lines.append("count \(counts) for \(pair)")
             case .save: self.lines.append("save")
             case .log(let level, let text, let details):
                 self.lines.append("\(level): \(text)")

@@ -25,13 +25,15 @@ public enum NodePath {
 
     // `NodeReport`
     public static let accessUses: StaticString = "/v1/internal/acl/uses"
-    public static let traffic: StaticString = "/v1/internal/traffic"
     public static let heldIntentions: StaticString = "/v1/internal/connect/held"
+
+    // `CallKeeper`
+    public static let calls: StaticString = "/v1/internal/calls"
 
     /// No other datacenter may use these.
     public static let all: [StaticString] = [
         Self.caller, Self.accessIndex, Self.outdatedTokens, Self.meshRoots, Self.meshSigning, Self.gatewayCertificate,
-        Self.events, Self.removals, Self.doctor, Self.accessUses, Self.traffic, Self.heldIntentions,
+        Self.events, Self.removals, Self.doctor, Self.accessUses, Self.calls, Self.heldIntentions,
         Self.signedLeaves,
     ]
 }

@@ -5,8 +5,6 @@ import Units
 /// The report of a node to a server.
 public enum NodeReport: Sendable {
     case accessUses(AccessUseReport)
-    /// The encoded calls between services.
-    case traffic([UInt8])
     /// The encoded list of the intentions that the node's proxies enforce.
     case heldIntentions([UInt8])
 
@@ -15,7 +13,6 @@ public enum NodeReport: Sendable {
     fileprivate var request: PeerHTTPRequest {
         switch self {
         case .accessUses(let report): PeerHTTPRequest("PUT", NodePath.accessUses.description, body: report.bytes)
-        case .traffic(let bytes): PeerHTTPRequest("PUT", NodePath.traffic.description, body: bytes)
         case .heldIntentions(let bytes): PeerHTTPRequest("PUT", NodePath.heldIntentions.description, body: bytes)
         }
     }

@@ -1,5 +1,6 @@
 // A Proxy-Wasm filter (ABI 0.2.1) that ends the streams of callers who have lost access. A stream is an HTTP request or a TCP
-// connection. This file is Embedded Swift for Envoy, and no part of the program: `generate` compiles it into Generated/.
+// connection. Counters.swift has its second job. This folder is Embedded Swift for Envoy, and no part of the program:
+// `generate` compiles it into Generated/.
 //
 // Each version of the filter's settings is a root context. Its root id is a table of marks, which `CallerMarks` writes. Envoy keeps the
 // version with which a stream began. So a new version finds the streams whose caller had another mark then.
@@ -16,6 +17,8 @@ let grace: UInt64 = 2_000_000_000
 let shortGrace: UInt64 = 250_000_000
 /// Envoy ends the streams of one tick recursively, so their number is bounded. That makes 12,800 a second.
 let (tickMilliseconds, endsPerTick): (UInt32, Int) = (5, 64)
+/// Without such work, ticks only look for streams to count.
+let idleTickMilliseconds: UInt32 = 2_000
 let markLength: Int = 8
 let (newline, exclamationMark): (UInt8, UInt8) = (10, 33)
 
@@ -32,18 +35,28 @@ struct Stream {
 
     let id: ContextID
     var state: State = .open
+    var isCounted: Bool = false
+    /// Counts the stream as open.
+    var gauge: MetricID?
+
+    var isChanging: Bool {
+        switch self.state {
+        case .doubtful, .revoked: true
+        case .open, .ending: false
+        }
+    }
 }
 
 // MARK: - Memory
 
-// The list of streams begins where the module's own memory ends. What Envoy hands in follows the list, and lasts for one call.
+// The list of streams begins after the module's own memory and the `slots`. What Envoy hands in follows the list, and lasts for one call.
 
 @_extern(c, "llvm.wasm.memory.size.i32") func pageCount(_ memory: Int32) -> Int
 @_extern(c, "llvm.wasm.memory.grow.i32") func addPages(_ memory: Int32, _ count: Int) -> Int
 
 let pageSize: Int = 65_536
 /// `generate` lets the module start with one page.
-var streams: UnsafeMutablePointer<Stream> { .init(bitPattern: pageSize).unsafelyUnwrapped }
+var streams: UnsafeMutablePointer<Stream> { .init(bitPattern: Int(bitPattern: slots + slotCount)).unsafelyUnwrapped }
 var streamCount: Int = 0
 var endingCount: Int = 0
 var firstFree: Int = 0
@@ -59,6 +72,8 @@ func allocate(_ size: Int) -> Int {
     reserve(upTo: firstFree)
     return firstFree - size
 }
+
+func freeAll() { firstFree = Int(bitPattern: streams + streamCount) }
 
 /// Most streams are short, and so near the end of the list.
 func place(of id: ContextID) -> Int? { (0..<streamCount).reversed().first { streams[$0].id == id } }
@@ -129,6 +144,7 @@ func begin(_ id: ContextID, _ root: ContextID) {
 func forget(_ id: ContextID) {
     guard let place = place(of: id) else { return }
     if case .ending = streams[place].state { endingCount -= 1 }
+    if let gauge = streams[place].gauge { incrementMetric(gauge, -1) }
     streamCount -= 1
     streams[place] = streams[streamCount]
 }
@@ -161,6 +177,14 @@ func configure(_ root: ContextID, _ size: Int) -> Int32 {
 @_expose(wasm, "proxy_on_tick") @_cdecl("tick")
 func tick(_ root: ContextID) {
     let now: UInt64 = monotonicTime()
+    countOpenStreams(at: now)
+    let hasWork: Bool = (0..<streamCount).contains { streams[$0].isChanging } && endStreams(of: root, at: now)
+    enter(root)
+    setTick(hasWork ? tickMilliseconds : idleTickMilliseconds)
+}
+
+/// - Returns: true if this version has streams to look after.
+func endStreams(of root: ContextID, at now: UInt64) -> Bool {
     var (endsLeft, hasWork): (Int, Bool) = (endsPerTick, false)
     visitStreams(of: root) { stream, new in
         switch stream.state {
@@ -184,13 +208,12 @@ func tick(_ root: ContextID) {
         case .open, .doubtful, .revoked, .ending: break
         }
     }
-    enter(root)
-    setTick(hasWork ? tickMilliseconds : 0)
+    return hasWork
 }
 
 /// - Parameter visit: gets each stream of this thread, and the table of the version.
 func visitStreams(of root: ContextID, _ visit: (inout Stream, Text) -> Void) {
-    firstFree = Int(bitPattern: streams + streamCount)
+    freeAll()
     let new: Text = table(of: root)
     let afterTable: Int = firstFree
     for place in 0..<streamCount {

@@ -26,7 +26,7 @@ extension ProxyConfigurations {
             Task { await self.followRegistrations() },
             Task { await self.followPolicy() },
             Task { await self.followRoots() }, Task { await self.settle() }, Task { await self.followRights() },
-            Task { await self.endIdleSeries() }, Task { await self.followPeers() },
+            Task { await self.followPeers() },
         ]
         self.saving = Task { await self.keepSaving() }
     }
@@ -114,13 +114,6 @@ extension ProxyConfigurations {
         while (try? await Task.sleep(for: .seconds(5))) != nil {
             await self.authorizeAgain()
             self.pass { $0.reportLongWaits() }
-        }
-    }
-
-    private func endIdleSeries() async {
-        while (try? await Task.sleep(for: .seconds(30))) != nil {
-            let callers: Set<String> = Set(self.core.proxies.values.map(\.registration.service.asciiLowercased))
-            self.world.tally.endIdleSeries(callers: callers, at: SystemClock.now())
         }
     }
 

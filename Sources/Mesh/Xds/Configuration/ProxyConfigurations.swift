@@ -1,4 +1,5 @@
 import AccessPolicy
+import Calls
 import ClusterAPI
 import EnvoyMetrics
 import GRPC
@@ -23,7 +24,7 @@ actor ProxyConfigurations {
         let authorizer: ProxyAuthorizer
         let writable: WritableServices
         let loadKeys: TokenKeyLoader
-        let tally: TrafficTally
+        let tally: CallTally
         let isSettled: @Sendable () async -> Bool
         let logger: Logger
     }
@@ -66,7 +67,6 @@ actor ProxyConfigurations {
                     self.obey(self.core.resumeFetching(reference, gateway: gateway))
                 }
             case .nameLeaf(let service, let names): Task { await self.world.credentials.want(names, inLeafOf: service) }
-            case .count(let counts, let pair): self.world.tally.add(counts, to: pair, at: SystemClock.now())
             case .save: self.isUnsaved = true
             case .log(let level, let text, let details):
                 self.world.logger.log(level: level, "\(text)", metadata: details.mapValues { .string($0) })
@@ -145,13 +145,16 @@ actor ProxyConfigurations {
     func status() -> [String: [ProxyStream.Problem]] { self.core.status }
 
     /// Returns false if the token may not act for the proxy.
-    func report(_ message: MetricsMessage, of id: String, token: String) async -> Bool {
+    func report(_ message: MetricsMessage, of id: String, token: String, isFirst: Bool) async -> Bool {
         guard let service = self.core.proxies[id]?.registration.service,
             (try? await self.world.authorizer(token, service, "")) != nil
         else { return false }
         if message.hasFailedListener {
             for stream in self.core.proxies[id]?.streams ?? [] { self.streams[stream]?.doubtListeners() }
         }
+        let calls: CountedCalls = .init(message, isFirst: isFirst, by: self.core.counter(id) ?? .init(service: service))
+        self.world.tally.add(
+            calls.calls, pooled: calls.pooled, by: id, namesCallers: calls.namesCallers, isStreamed: true)
         self.obey(self.core.reported(message, by: id, at: SystemClock.now()))
         return true
     }

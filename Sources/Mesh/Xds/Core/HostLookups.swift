@@ -38,7 +38,7 @@ struct HostLookups: Sendable {
             if let found = report.addresses[name] {
                 cluster.reports += 1
                 // The report of the change may be lost. The first reports also count connections of the earlier version.
-                let connects: Bool = cluster.reports > Self.oldReports && report.counts[name]?.connections ?? 0 > 0
+                let connects: Bool = cluster.reports > Self.oldReports && report.clusters[name]?[.connections] ?? 0 > 0
                 if found.haveChanged || connects { cluster.isCounted = true }
                 // Each host has at least one address.
                 let hosts: Int = Set(service.hosts.map { "\($0.address):\($0.port)" }).count

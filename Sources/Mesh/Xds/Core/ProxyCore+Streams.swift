@@ -151,32 +151,32 @@ extension ProxyCore {
 
     // MARK: - Metrics
 
-    /// Assigns the counters of a proxy to pairs of services. A terminating gateway's callers have counted its calls already,
-    /// so its report only says which host names it can't resolve.
+    /// The report of a terminating gateway says which host names it can't resolve.
     mutating func reported(_ report: MetricsMessage, by id: String, at now: Instant) -> [ProxyDirective] {
-        guard let snapshot = self.proxies[id]?.snapshot else { return [] }
-        if case .terminating(let services) = snapshot.role {
-            // After a restart of the agent, Envoy may report before its clusters are made again.
-            guard let sent: [String: EncodedResource] = self.proxies[id]?.resources?[.cluster] else { return [] }
-            self.log(self.proxies[id]?.lookups.update(report, services, sent: sent, at: now) ?? [], ["proxy": id])
-            return self.finish()
-        }
-        if let counts = report.counts[MeshName.permissive] {
-            self.direct(.count(counts, TrafficPair(plainTo: snapshot.identity.service.asciiLowercased)))
-        }
+        // After a restart of the agent, Envoy may report before its clusters are made again.
+        guard case .terminating(let services)? = self.proxies[id]?.snapshot?.role,
+            let sent: [String: EncodedResource] = self.proxies[id]?.resources?[.cluster]
+        else { return [] }
+        self.log(self.proxies[id]?.lookups.update(report, services, sent: sent, at: now) ?? [], ["proxy": id])
+        return self.finish()
+    }
+
+    /// Nil until the proxy has its configuration.
+    func counter(_ id: String) -> CountingProxy? {
+        guard let snapshot = self.proxies[id]?.snapshot else { return nil }
+        var proxy = CountingProxy(service: snapshot.identity.service)
+        (proxy.datacenter, proxy.destinations) = (snapshot.identity.datacenter, snapshot.represented)
+        if case .terminating = snapshot.role { return proxy }
+        if case .sidecar = snapshot.role { proxy.destinations = [proxy.service] }
         for cluster in snapshot.clusters {
             // Envoy counts for a whole cluster. So calls that fail over count for the target that they were meant for.
             guard let target = cluster.targets.first, target.relay == nil else { continue }
-            // A pair has only names, and a service of ours may have the same.
-            if target.service.peer != nil { continue }
-            let pair = TrafficPair(
-                source: snapshot.identity.service.asciiLowercased, destination: target.service.service.asciiLowercased,
-                subset: target.subset.asciiLowercased)
-            for name in [cluster.name, MeshName.passthrough(cluster.name)] {
-                if let counts = report.counts[name] { self.direct(.count(counts, pair)) }
-            }
+            proxy.add(
+                clusters: [cluster.name, MeshName.passthrough(cluster.name)], to: target.service,
+                at: target.service.peer,
+                subset: target.subset, readsRequests: cluster.protocol.isHTTP)
         }
-        return self.finish()
+        return proxy
     }
 }
 

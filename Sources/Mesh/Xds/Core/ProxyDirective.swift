@@ -1,4 +1,3 @@
-import LocalAgent
 import Logging
 import MeshPolicy
 import Registry
@@ -21,7 +20,6 @@ public enum ProxyDirective: Sendable {
     case pauseFetching(CertificateReference, gateway: String, Duration)
     /// Ask for these host names in the certificate of a service.
     case nameLeaf(service: String, [String])
-    case count(TrafficCounts, TrafficPair)
     /// Save the state soon, because it has changed.
     case save
     case log(Logger.Level, String, [String: String] = [:])

@@ -1,4 +1,5 @@
 import EnvoyMessages
+import EnvoyMetrics
 import EnvoyProtocol
 import MeshPolicy
 import Revocation
@@ -30,7 +31,7 @@ extension ProxySnapshot {
         if spoken.isHTTP { return chain }
         var revocation = EnvoyFilter()
         (revocation.name, revocation.configDiscovery) =
-            try set.add(RevocationFilter(following: entrance.secret, readsRequests: false), marks)
+            try set.add(RevocationFilter(following: entrance.secret, readsRequests: false), marks, service, export)
         let gate: String = "\(MeshName.gatePrefix)\(entrance.name):\(marks.first)"
         let content = EnvoyNetworkRBAC(self.access(by: entrance.rules, export, readsRequests: false))
         chain.filters = [revocation, try EnvoyFilter(gate, content, discoveredIn: &set)]
@@ -45,7 +46,7 @@ extension ProxySnapshot {
         let marks: CallerMarks = self.marks(of: Entrance(to: service, rules, for: export, readsRequests: true))
         var filter = EnvoyHttpFilter()
         (filter.name, filter.configDiscovery) =
-            try set.add(RevocationFilter(following: route, readsRequests: true), marks)
+            try set.add(RevocationFilter(following: route, readsRequests: true), marks, service, export)
         return filter
     }
 
@@ -69,9 +70,12 @@ extension ProxySnapshot {
 
 extension ResourceSet {
     /// Adds the filter's settings. Returns how a chain refers to them.
-    @discardableResult
-    mutating func add(_ filter: RevocationFilter, _ marks: CallerMarks) throws -> (String, EnvoyExtensionConfigSource) {
-        var resource: EncodedResource = try .filter(filter.name, any: filter.settings(marks))
+    /// - Parameter service: the one whose callers it counts. Empty for none.
+    mutating func add(
+        _ filter: RevocationFilter, _ marks: CallerMarks, _ service: String, _ export: ProxySnapshot.Export?
+    ) throws -> (String, EnvoyExtensionConfigSource) {
+        let label: String = ReceivedCalls.label(of: service, fromPeer: export?.peer.name)
+        var resource: EncodedResource = try .filter(filter.name, any: filter.settings(marks, counting: label))
         resource.addPlainer(try .filter(filter.name, any: filter.idle))
         self.insert(.filter, resource)
         return (filter.name, try filter.source)

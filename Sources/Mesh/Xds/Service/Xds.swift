@@ -1,4 +1,5 @@
 import AccessPolicy
+import Calls
 import ClusterAPI
 import Files
 import GRPC
@@ -64,7 +65,7 @@ public final class Xds: Sendable {
         authorizer: @escaping ProxyAuthorizer = { _, _, _ throws(XdsError) in .everybody },
         writable: @escaping WritableServices = { _, _ throws(XdsError) in [] },
         loadKeys: @escaping TokenKeyLoader = { _ in throw XdsError.badRequest("there is no way to load keys") },
-        tally: TrafficTally = TrafficTally(), isSettled: @escaping @Sendable () async -> Bool = { true },
+        tally: CallTally = CallTally(), isSettled: @escaping @Sendable () async -> Bool = { true },
         aboutToListen: @escaping @Sendable (String) async -> Void = { _ in }, logger: Logger
     ) {
         self.configurations = ProxyConfigurations(
@@ -79,7 +80,7 @@ public final class Xds: Sendable {
         var settings = GRPCServer.Settings()
         // A proxy that reconnects may arrive before its old connection is known to be dead.
         settings.connectionsMax = 2 * streamsMax
-        let metrics = MetricsService(configurations: self.configurations)
+        let metrics = MetricsService(configurations: self.configurations, tally: tally)
         self.server = GRPCServer(
             self.service.methods.merging(metrics.methods) { first, _ in first }, settings: settings, logger: logger)
     }

@@ -78,6 +78,6 @@ extension AdsSession {
         let counts: [Int] = [.route, .secret, .filter].map { self[$0].held.count }
         let marks = CallerMarks(endingAllOn: "\(self[.listener].acceptedCount) \(counts) \(scripts.sorted())")
         // Only messages with required fields fail to encode.
-        for filter in removed { _ = try? target.add(filter, marks) }
+        for filter in removed { _ = try? target.add(filter, marks, "", nil) }
     }
 }

@@ -1,4 +1,5 @@
 import AccessPolicy
+import CallRecord
 
 /// What a server measures when it is asked. It needs `operator:read`.
 public struct Examination: Sendable, Equatable, Codable {
@@ -21,6 +22,8 @@ public struct Examination: Sendable, Equatable, Codable {
     /// Nil while the server may not show its state, or if reading it took too long.
     public var catalog: CatalogFacts?
     public var remarks: Remarks = .init()
+    /// Only the leader knows them.
+    public var failingCalls: [FailingCalls]?
 
     /// A sync that takes so long is slow.
     public static let slowSync: UInt64 = 50
@@ -33,6 +36,7 @@ public struct Examination: Sendable, Equatable, Codable {
     public func seen(by caller: Caller) -> Examination {
         var seen: Examination = self
         seen.troubles = self.troubles.mapValues { $0.seen(by: caller) }
+        seen.failingCalls = self.failingCalls?.seen(by: caller)
         seen.catalog?.hideRules(from: caller)
         seen.catalog?.deadRoutes.removeAll { !$0.isVisible(to: caller) }
         seen.catalog?.permissive.removeAll { $0 != "*" && !caller.permits(.read(.service, $0)) }

@@ -36,7 +36,7 @@ extension ClusterFacts {
             unseen.append(Unseen("the disk, links and client agents of \(Words.list(servers.map(\.name)))", why: why))
         }
         guard self.catalog != nil else {
-            return unseen + [Unseen("client agents and the mesh", why: "no server could show its state")]
+            return unseen + [Unseen(Unseen.agentsAndMesh, why: "no server could show its state")]
         }
         let agents: [String] = self.agents.filter { $0.version == nil && !$0.isFailed }.map(\.name)
         if !agents.isEmpty {

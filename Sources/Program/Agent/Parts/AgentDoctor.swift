@@ -2,6 +2,8 @@ import AgentConfig
 import AgentLink
 import Authentication
 import Backups
+import CallRecord
+import Calls
 import ClusterAPI
 import Diagnosis
 import Doctor
@@ -23,14 +25,14 @@ struct AgentDoctor: Sendable {
 
     init(
         _ node: NodeContext, local: LocalAgent, mesh: NodeMesh, callers: any CallerDirectory, backups: BackupScheduler?,
-        migration: ServerMigration?, tally: TrafficTally
+        migration: ServerMigration?
     ) {
         let check: SelfCheck = .init(
             folder: node.configuration.dataDirectory, agent: local, proxies: { await mesh.proxies() },
             certificates: { await mesh.otherCertificates() + mesh.certificates.manager.certificates() },
             others: {
                 await Self.slowedCallers(node.accounts, callers) + Self.rollback(seenBy: node.role)
-                    + Self.plainConnections(tally, local)
+                    + Self.plainConnections(mesh.reporter.tally, local)
             })
         switch node.role {
         case .server(let server):
@@ -53,7 +55,8 @@ struct AgentDoctor: Sendable {
                 },
             ]
             let examiner: Examiner = .init(
-                server, callers: callers, check: check, authority: mesh.authority, checks: checks)
+                server, callers: callers, check: check, authority: mesh.authority, checks: checks,
+                failingCalls: { await mesh.calls?.failing ?? [] })
             self.gatherer = Gatherer(server, check: check, examiner: examiner)
             self.work = { await examiner.run() }
         case .agent(let link):
@@ -64,9 +67,9 @@ struct AgentDoctor: Sendable {
         }
     }
 
-    private static func plainConnections(_ tally: TrafficTally, _ agent: LocalAgent) async -> [Trouble] {
+    private static func plainConnections(_ tally: CallTally, _ agent: LocalAgent) async -> [Trouble] {
         var troubles: [Trouble] = []
-        for name in tally.plainDestinations(at: SystemClock.now()) {
+        for name in tally.plainDestinations {
             let checks: String = await agent.directChecks(ofService: name).prefix(3).joined(separator: ", ")
             let own: String = checks.isEmpty ? "" : ", and has checks that are not exposed: \(checks)"
             troubles.append(

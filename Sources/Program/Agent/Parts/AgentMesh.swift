@@ -1,5 +1,6 @@
 import AgentConfig
 import AgentLink
+import Calls
 import Certificates
 import ClusterAPI
 import LocalAgent
@@ -124,8 +125,10 @@ struct AgentMesh: NodePart {
 struct NodeMesh: MeshAPI {
     let certificates: AgentMesh
     let sidecars: AgentProxies
-    let traffic: TrafficStore?
+    let reporter: CallReporter
 
+    var calls: CallKeeper? { self.reporter.keeper }
+    var tally: CallTally? { self.reporter.tally }
     var authority: MeshAuthorityService? { self.certificates.authority }
     var vault: VaultAuthority? { self.certificates.vault }
     var credentials: (any MeshCredentials)? { self.certificates.manager }

@@ -1,6 +1,7 @@
 import AccessPolicy
 import AgentConfig
 import Audit
+import Calls
 import Certificates
 import ClusterAPI
 import FoundationEssentials
@@ -29,7 +30,7 @@ final class AgentProxies: NodePart {
     init(
         _ node: NodeContext, agent: LocalAgent,
         credentials: any MeshCredentials, fallback: Intention.Action, callers: any CallerDirectory, audit: AuditTrail?,
-        tally: TrafficTally, certificates: ListenerCertificates
+        tally: CallTally, certificates: ListenerCertificates
     ) {
         let configuration: AgentConfiguration = node.configuration
         let xds = Xds(

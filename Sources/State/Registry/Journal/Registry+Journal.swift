@@ -4,9 +4,12 @@ import Units
 extension Registry {
     /// The kind of the servers' record of their scheduled backups.
     public static let backupsKind = "backups"
+    /// The kind of the pages in the record of calls.
+    public static let callsKind: String = "calls"
     /// These documents are no decisions of anybody.
     static let unjournaledKinds: [String] = [
         Self.coordinateKind, Self.leaseKind, Self.historyKind, Self.backupsKind, Self.copyKind, Self.copyPageKind,
+        Self.callsKind,
     ]
 
     /// The index of the last entry that may have added something to the journal.

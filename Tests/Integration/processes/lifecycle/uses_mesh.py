@@ -67,6 +67,18 @@ def allowed_and_denied_call(site: Deployment) -> Check:
     return check
 
 
+@use("calls")
+def recorded_calls(site: Deployment) -> Check:
+    def check() -> None:
+        def has_calls(found: Any) -> bool:
+            return bool(found["Record"]["Current"] and any(pair["Calls"] > pair["Failed"] for pair in found["Pairs"]))
+
+        path = "/v1/connect/calls?since=35d&source=web&destination=api"
+        eventually(lambda: site.agent(1).get(path), has_calls, what="the record has the calls of web", pause=0.5)
+
+    return check
+
+
 @use("service-defaults")
 def required_script(site: Deployment) -> Check:
     """The script guards the calls that run throughout, and its changes must fail none of them."""
