@@ -193,17 +193,24 @@ private struct ShownCalls {
                 if row.last >= self.start { gaps[pair.destination] = row.last }
             }
         }
+        let (readsAll, registry): (Bool, Registry?) = (
+            self.caller.permits(AccessQuestion(.read, .service, .all)), api.newestState
+        )
+        func name(of proxy: CallSummary.Silence) -> String? {
+            registry?.services(onNode: proxy.node).first { $0.id == proxy.id }?.name
+        }
         var silent: [CallCoverage.Proxy] = []
         for var one in self.summary.silent {
             let showsNode: Bool = self.caller.permits(.read(.node, one.node))
-            one.services = one.services.filter { showsNode ? self.reads($0) : self.caller.owns($0) }
+            let isShown: Bool = showsNode && (readsAll || name(of: one).map(self.reads) == true)
+            one.services = one.services.filter { isShown ? self.reads($0) : self.caller.owns($0) }
             if !one.services.isEmpty { silent.append(.init(one, showsNode: showsNode)) }
         }
         // Only the first ones are named.
         let isAsked: (CallCoverage.Proxy) -> Bool = { $0.Services.contains { services?.contains($0) == true } }
         silent = silent.filter(isAsked) + silent.filter { !isAsked($0) }
         let isOwner: Bool = areCallers && services?.allSatisfy(self.caller.owns) == true
-        let seesAll: Bool = isOwner || self.caller.permits(AccessQuestion(.read, .service, .all))
+        let seesAll: Bool = isOwner || readsAll
         var record = CallCoverage(self.summary, start: self.start, gaps: gaps, silent: silent, mayHide: !seesAll)
         if seesAll, !isOwner, !self.caller.permits(AccessQuestion(.read, .node, .all)) {
             record.Complete = false

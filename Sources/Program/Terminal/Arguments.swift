@@ -25,8 +25,8 @@ public enum Arguments {
     /// `services register -meta key=value`.
     public static let switchesOfCommands: [String: Set<String>] = [
         "acl": ["meta"], "cluster": ["all", "once", "undo"],
-        "connect": ["ipv6", "new-trust-domain", "remove", "rotate"],
-        "datacenter": ["revive-tokens"], "intention": ["file"],
+        "connect": ["ipv6", "new-trust-domain", "remove", "rotate", "subsets"],
+        "datacenter": ["revive-tokens"], "intention": ["delete", "file"],
     ]
 
     /// Flags that are true unless written as `-flag=false`. The parser calls that `--no-flag`.

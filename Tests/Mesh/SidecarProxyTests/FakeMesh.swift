@@ -131,6 +131,8 @@ final class FakeMesh: AgentAPI {
         _ method: HTTPVerb, _ path: String, query: [(String, String?)], body: [UInt8]?, timeout: TimeAmount
     ) async throws -> AgentReply {
         #expect(method == (body == nil ? .GET : .POST))
+        // test_mesh_traffic.py compares the counts with real calls.
+        if path.hasPrefix("/v1/agent/connect/calls/") { throw Away() }
         if let body { #expect(String(decoding: body, as: UTF8.self) == #"{"OverrideProtocol":"tcp"}"#) }
         let path = Self.key(method == .POST ? "POST \(path)" : path, query.first { $0.0 == "filter" }?.1 ?? "")
         let known = query.first { $0.0 == "index" }.flatMap { UInt64($0.1 ?? "") }
