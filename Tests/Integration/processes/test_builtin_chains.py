@@ -25,9 +25,14 @@ def only(wanted, web, upstream="api", **options):
 
 def explain(web, *flags):
     """Returns the exit status and the report."""
-    done = web.node.serai("connect", "explain", "-format=json", *flags, "web", "api", token=web.token, check=False)
-    assert done.stdout, done.stderr
-    return done.returncode, json.loads(done.stdout)
+
+    def ask():
+        done = web.node.serai("connect", "explain", "-format=json", *flags, "web", "api", token=web.token, check=False)
+        assert done.stdout, done.stderr
+        return done.returncode, json.loads(done.stdout)
+
+    # Each test begins with calls of this pair that fail. Together they can count as an outage.
+    return eventually(ask, lambda found: "Failing" not in found[1], seconds=120, pause=1)
 
 
 @pytest.fixture

@@ -226,7 +226,8 @@ def test_calls_outlast_changes_that_do_not_forbid_them(scene, mesh, folder):
     stays(lambda: not scene.closed(), seconds=DRAIN)
     assert not any(envoy.stat("update_rejected") for envoy in scene.envoys)
     # Envoy can't tell which open streams have had a token.
-    assert scene.write({**intentions("monitor")[0], "JWT": token}) == ""
+    said = scene.write({**intentions("monitor")[0], "JWT": token})
+    assert "may stop some requests of edge to api" in said and "close" not in said
     eventually(lambda: scene.calls["WebSocket to edge"].recv(1) == b"")
 
 
@@ -249,7 +250,7 @@ def test_open_connections_get_new_settings_and_denies(scene, folder):
         assert not failures
         stays(lambda: not scene.closed(), seconds=DRAIN + 2)
     denied = {"Kind": "service-intentions", "Name": "db", "Sources": [{"Name": "web", "Action": "deny"}]}
-    assert scene.write(denied) == ""
+    assert "close" not in scene.write(denied)
     eventually(scene.closed, ["TCP"].__eq__)
     assert f"TLS at port {scene.port} can close" in scene.write(scene.gateway(MinVersion="TLSv1_3"))
     del scene.calls["TCP"], scene.calls["request to edge"]

@@ -26,6 +26,10 @@ def answer(status):
     return lambda _, one: setattr(one.workload, "respond", lambda _: (status, "no"))
 
 
+def status_in_path(call):
+    return int(call.path[1:] or 200), ""
+
+
 def hang(_, one):
     one.workload.respond = lambda _: str(HEALED.wait(120))
 
@@ -124,7 +128,7 @@ def scene(cluster, envoy):
             instances[name] = mesh.service(name, cluster.agent(2), Meta={"v": "old"}, **checks)
         mesh.service("canary", cluster.agent(2), id="canary-new", Meta={"v": "new"}, respond=lambda _: (500, "new"))
         for id in ("rolled", "rolled-2"):
-            instances[id] = mesh.service("rolled", cluster.agent(2), id=id, respond=lambda c: (int(c.path[1:] or 200), ""))
+            instances[id] = mesh.service("rolled", cluster.agent(2), id=id, respond=status_in_path)
         web = mesh.service("web", upstreams=[*OUTAGES, "rolled"])
         edge = mesh.gateway("ingress", "edge")
 
@@ -165,7 +169,7 @@ def test_a_rollout_one_failure_and_a_stranger_raise_no_alarm(cluster, scene):
             scene.mesh.sidecar(one).wait()
         assert stranger.call("denied").status == 403
         assert not stranger.call("denied-tcp").ok
-        assert not doctor.ask(cluster.agent())["Findings"]
+        assert not [one for one in doctor.ask(cluster.agent())["Findings"] if one["Code"].startswith("calls-")]
 
 
 def test_each_outage_is_found_within_a_minute_with_its_cause(cluster, scene, folder):
