@@ -126,6 +126,11 @@ CONFIG, REGISTER = "/v1/config", "/v1/catalog/register"
 # Requests and answers
 
 
+@trial("entries, deletions or intentions in a plan of calls")
+def _(server, _):
+    yield server.ask("/v1/connect/calls/plan", "POST", {"DeletedEntries": ["db"] * 10_001})
+
+
 @trial("request line and headers")
 def _(server, _):
     yield server.ask("/v1/kv/" + "k" * 82_000)

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from harness import Answer, Failed, eventually, free_port, run, tls_context
+from harness import SERAI, Answer, Failed, eventually, free_port, run, tls_context
 from harness.machines import OUTSIDE
 
 from .deployment import Check, Deployment
@@ -73,6 +73,9 @@ def recorded_calls(site: Deployment) -> Check:
         def has_calls(found: Any) -> bool:
             return bool(found["Record"]["Current"] and any(pair["Calls"] > pair["Failed"] for pair in found["Pairs"]))
 
+        # The last release has no such record.
+        if site.program != SERAI:
+            return
         path = "/v1/connect/calls?since=35d&source=web&destination=api"
         eventually(lambda: site.agent(1).get(path), has_calls, what="the record has the calls of web", pause=0.5)
 
