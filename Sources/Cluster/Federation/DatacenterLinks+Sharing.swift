@@ -6,6 +6,7 @@ import MeshPolicy
 import Protocol
 import Registry
 import Replication
+import Succession
 import Synchronization
 import Transport
 import Units
@@ -46,6 +47,10 @@ final class Sharing: Sendable {
 }
 
 extension Contact: PrimaryLink {
+    var usesStandIn: Bool {
+        self.reach.best?.history?.isCopy == true && self.home.withLock { $0.record?.formers.isEmpty == false }
+    }
+
     fileprivate func freshRoster() async throws -> Membership.Roster? {
         // After a pause of the link, the copy may be current before the first probe has ended.
         for _ in 0..<30 where self.reach.usable.isEmpty { try await Task.sleep(for: .milliseconds(100)) }
@@ -115,6 +120,8 @@ extension DatacenterLinks {
         }
         return contact
     }
+
+    public var usesStandIn: Bool { (try? self.contact(self.known?.membership.primary))?.usesStandIn == true }
 
     public func askPrimary(_ service: PrimaryService, _ body: [UInt8], timeout: Nanoseconds) async throws(ClusterError)
         -> [UInt8]

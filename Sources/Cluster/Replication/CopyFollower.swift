@@ -103,6 +103,14 @@ public final class CopyFollower: Sendable {
         guard leads(), let state = self.server.currentView?.registry, CopyPosition(in: state) == before else {
             return true
         }
+        // The records are still those of the original. A drill's changes would keep them from following it when it is back.
+        if before.twins != nil, first.knowsBase, first.point != before.point, link.usesStandIn {
+            await self.wait(.seconds(2)) { $0 != before }
+            throw .refused(
+                .conflict,
+                "a restored copy responds for \(before.primary), and its changes wait. If the original is lost, "
+                    + "run serai operator raft take-over in \(before.primary)")
+        }
         transfers += 1
         let plan: CopyPlan = try await self.plan(for: state, request, first, over: link)
         guard var after = plan.position else {

@@ -13,6 +13,9 @@ public enum PrimaryService: String, Sendable {
 
 /// The way from a secondary datacenter to its primary.
 public protocol PrimaryLink: AnyObject, Sendable {
+    /// True while a restored copy responds in place of a primary that is silent, and that no operator has declared lost.
+    var usesStandIn: Bool { get }
+
     /// The request may arrive more than once.
     func askPrimary(_ service: PrimaryService, _ body: [UInt8], timeout: Nanoseconds) async throws(ClusterError)
         -> [UInt8]

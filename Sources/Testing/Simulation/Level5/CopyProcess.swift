@@ -18,6 +18,7 @@ final class CopyProcess: PrimaryLink, @unchecked Sendable {
     private var lastCall: Int = 0
     /// The primary's server that is asked, until a call fails.
     private var target: Int
+    let usesStandIn: Bool = false
 
     init(_ server: SimulatedServer, in home: Datacenter) {
         (self.server, self.home, self.target) = (server, home, server.number)
