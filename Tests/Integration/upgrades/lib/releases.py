@@ -45,19 +45,22 @@ def is_corrected(path: str, difference: str) -> bool:
     return any(path.startswith(start) and re.match(what, difference) for start, what in CORRECTED.items())
 
 
-def is_new_version(node: Node, path: str, difference: str) -> bool:
+def is_new_version(node: Node, found: Kept, difference: str) -> bool:
     """A node writes its new version into its row. That row and the catalog's lists get the index of this write.
 
-    So do the services and checks of an agent, which get the name of their writer with it.
+    So do the services and checks of that very node, which get the name of their writer with it.
     """
     if written := re.fullmatch(r'.*Meta\.serai-version was ".*", is "(.*)"', difference):
         return bool(written[1] == node.get("/v1/agent/self")["Config"]["SeraiVersion"])
-    row = r"\.body(?:\[\d+\])?(?:\.Node|\.Service|\.Services\.[\w-]+|\.Checks\[\d+\])?"
-    moved = re.fullmatch(rf"(?:\.index|{row}\.ModifyIndex) was (\d+), is (\d+)", difference)
-    if not moved or not path.startswith(("/v1/catalog/", "/v1/health/")):
+    row = r"\.body(?:\[(?P<place>\d+)\])?(?:\.Node|\.Service|\.Services\.[\w-]+|\.Checks\[\d+\])?"
+    moved = re.fullmatch(rf"(?:\.index|{row}\.ModifyIndex) was (?P<old>\d+), is (?P<new>\d+)", difference)
+    if not moved or not found["get"].startswith(("/v1/catalog/", "/v1/health/")):
         return False
-    writes = [one["ModifyIndex"] for one in node.get("/v1/catalog/nodes") if "serai-version" in (one["Meta"] or {})]
-    return int(moved[1]) < int(moved[2]) and int(moved[2]) in writes
+    writers = [one for one in node.get("/v1/catalog/nodes") if "serai-version" in (one["Meta"] or {})]
+    if difference.startswith(".body"):
+        owner = (found["body"][int(moved["place"])] if moved["place"] else found["body"])["Node"]
+        writers = [one for one in writers if one["Node"] == (owner if isinstance(owner, str) else owner["Node"])]
+    return int(moved["old"]) < int(moved["new"]) and int(moved["new"]) in [one["ModifyIndex"] for one in writers]
 
 
 def program_at(moment: int, folder: pathlib.Path) -> list[object]:
@@ -100,7 +103,7 @@ class Release:
             f"{was['get']}: {text}"
             for was, found in zip(age(settle(wanted)), age(settle(now)), strict=True)
             for text in differences(was, found)
-            if not is_corrected(was["get"], text) and not is_new_version(node, was["get"], text)
+            if not is_corrected(was["get"], text) and not is_new_version(node, found, text)
         ]
         if found:
             raise Failed("\n  ".join([f"{self}, {node}: {len(found)} differences", *found[:40]]))
