@@ -1,4 +1,4 @@
-/// The requests that an `allow` admits, in a form that is cheap to store and to compare.
+/// The requests that a permission is about, in a form that is cheap to store and to compare.
 public struct PermissionScope: Sendable, Equatable, Codable {
     private var path: PathMatch = .any
     /// Empty for all.
@@ -13,6 +13,25 @@ public struct PermissionScope: Sendable, Equatable, Codable {
         (self.path, self.methods) = (permission.http.path, permission.http.methods)
         if !permission.http.headers.isEmpty { self.others += "\(permission.http.headers)" }
         if let token = permission.token { self.others += "\(token)" }
+    }
+
+    /// The value of `beginnings` that says nothing about a request.
+    public static let anyBeginning: String = "/"
+
+    /// Each of its requests begins with one of these, if its path is written plainly. They are in lower case: `/orders`, or
+    /// `get/orders` for one method.
+    public var beginnings: Set<String> {
+        var start: Substring = ""
+        switch self.path {
+        case .any, .regex: break
+        case .exact(let text), .prefix(let text):
+            // A deny stands for the path that these forms lead to.
+            if !text.hasPrefix("/") || text.contains("%") || text.contains("//") || text.contains("/.") { break }
+            start = text.prefix { $0.isASCII && ($0.isLetter || $0.isNumber || "/-._~".contains($0)) }
+        }
+        // A deny of `/admin/` also takes `/admin`.
+        let path: String = "/" + start.lowercased().split(separator: "/").joined(separator: "/")
+        return self.methods.isEmpty ? [path] : Set(self.methods.map { $0.lowercased() + path })
     }
 
     /// False unless it is plain to see that this has each request of the other.

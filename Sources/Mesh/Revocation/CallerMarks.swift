@@ -1,6 +1,9 @@
 import MeshPolicy
 
-/// The mark of each caller of one service. A caller gets a new one when it loses some access.
+/// The mark of each caller of one service. A caller gets a new one when it loses access.
+///
+/// If it loses only some paths or methods, its mark gains a loss instead: a tab, a mark, and one of `PermissionScope.beginnings`. So its other
+/// requests go on.
 public struct CallerMarks: Sendable, Equatable, Codable {
     /// The mark with which all began.
     public let first: String
@@ -12,6 +15,8 @@ public struct CallerMarks: Sendable, Equatable, Codable {
 
     /// How many callers keep a mark of their own when no rule names them any more.
     private static let maxUnnamed: Int = 1024
+    /// How many losses a mark can have. With more, the caller gets a new one.
+    private static let maxLosses: Int = 32
 
     init(first: String) { (self.first, self.others) = (first, first) }
 
@@ -22,17 +27,25 @@ public struct CallerMarks: Sendable, Equatable, Codable {
 
     /// - Parameters:
     ///   - named: the callers with rules of their own. `before` had some until now.
-    ///   - loses: is also asked about `*`, for all other callers.
+    ///   - lost: the beginnings of the requests that a caller may have lost. It is also asked about `*`, for all other callers.
     ///   - hasAccess: false if the caller may do nothing now. Its new mark begins with `!`, which ends its streams sooner.
     func revoking(
         with mark: String, named: Set<String>, before: Set<String>, hasAccess: (String) -> Bool,
-        where loses: (String) -> Bool
+        lost: (String) -> Set<String>
     ) -> Self {
         // All unnamed callers then get one mark. That ends streams only if a wildcard or the default policy allows them.
         let isFull: Bool = self.own.keys.count { !named.contains($0) } > Self.maxUnnamed
         func next(_ caller: String) -> String {
-            guard loses(caller) || isFull && !named.contains(caller) else { return self[caller] }
-            return hasAccess(caller) ? mark : "!" + mark
+            let beginnings: Set<String> =
+                isFull && !named.contains(caller) ? [PermissionScope.anyBeginning] : lost(caller)
+            if beginnings.isEmpty { return self[caller] }
+            guard hasAccess(caller) else { return "!" + mark }
+            let parts: [Substring] = self[caller].split(separator: "\t")
+            let losses: [Substring] =
+                parts.dropFirst().filter { !beginnings.contains(String($0.dropFirst(8))) }
+                + beginnings.sorted().map { mark.prefix(8) + $0 }
+            let isWhole: Bool = beginnings.contains(PermissionScope.anyBeginning) || losses.count > Self.maxLosses
+            return isWhole ? mark : (Array(parts.prefix(1)) + losses).joined(separator: "\t")
         }
         var marks = CallerMarks(first: self.first)
         (marks.latest, marks.others) = (mark, next(Intention.anyone))
@@ -45,9 +58,10 @@ public struct CallerMarks: Sendable, Equatable, Codable {
 
     /// The form that Wasm/Filter.swift reads.
     func table(for filter: String) -> String {
+        func line(_ mark: String, _ end: String) -> String { "\(mark.prefix(8))\(end)\(mark.drop { $0 != "\t" })" }
         let lines: [String] = self.own.sorted { $0.key < $1.key }.flatMap { caller, mark in
-            ServiceIdentity.spellings(of: caller).map { "\(mark.prefix(8))/svc/\($0)" }
+            ServiceIdentity.spellings(of: caller).map { line(mark, "/svc/\($0)") }
         }
-        return ([digest(filter)] + lines + [String(self.others.prefix(8))]).joined(separator: "\n")
+        return ([digest(filter)] + lines + [line(self.others, "")]).joined(separator: "\n")
     }
 }

@@ -16,7 +16,7 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
     public private(set) var exceptions: Set<String> = []
     /// The steps that decide on a request, by source or `*`. Nil if requests are not read.
     private var requests: [String: [String]]?
-    /// The requests that each allowing step admits. Nil if requests are not read.
+    /// The requests that the step of each permission is about. Nil if requests are not read.
     private var scopes: [String: PermissionScope]?
 
     public var marks: CallerMarks { self.revoked ?? CallerMarks(first: self.mark) }
@@ -41,7 +41,9 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
             self.allowsOthers = isAllowed(others)
             self.exceptions = Set(named.filter { isAllowed($0.rule) != isAllowed(others) }.map(\.source))
         }
-        if let last, self.named.union(last.named + [Intention.anyone]).allSatisfy({ self.keeps($0, from: last) }) {
+        if let last,
+            self.named.union(last.named + [Intention.anyone]).allSatisfy({ self.lost(by: $0, since: last).isEmpty })
+        {
             (self.mark, self.revoked) = (last.mark, last.revoked)
             return
         }
@@ -51,7 +53,7 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
         self.revoked = last.marks.revoking(
             with: self.mark, named: self.named, before: last.named, hasAccess: self.admits
         ) {
-            !self.keeps($0, from: last)
+            self.lost(by: $0, since: last)
         }
     }
 
@@ -66,16 +68,25 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
         return (requests[caller] ?? requests[Intention.anyone] ?? []).contains { $0.hasPrefix("+") }
     }
 
-    /// True if the caller may still do all that it could before. `*` stands for those without rules of their own.
-    private func keeps(_ caller: String, from last: ConnectionGate) -> Bool {
-        guard let new = self.requests, let old = last.requests else {
-            return self.admits(caller) || !last.admits(caller)
+    /// The `PermissionScope.beginnings` of what the caller may have lost. `*` stands for those without rules of their own.
+    private func lost(by caller: String, since last: ConnectionGate) -> Set<String> {
+        let all: Set<String> = [PermissionScope.anyBeginning]
+        guard let requests = self.requests, let earlier = last.requests else {
+            return self.admits(caller) || !last.admits(caller) ? [] : all
         }
-        let steps: [String] = new[caller] ?? new[Intention.anyone] ?? []
-        return steps.admitsAll(of: old[caller] ?? old[Intention.anyone] ?? []) { now, was in
-            guard let wide = self.scopes?[now], let narrow = last.scopes?[was] else { return false }
-            return wide.includes(narrow)
+        let new: [String] = requests[caller] ?? requests[Intention.anyone] ?? []
+        let old: [String] = earlier[caller] ?? earlier[Intention.anyone] ?? []
+        if new == old { return [] }
+        // A step that allowed loses nothing if another one includes it now, and no further deny stands before that.
+        let parts: [Set<String>] = old.indices.filter { old[$0].hasPrefix("+") }.map { (place: Int) -> Set<String> in
+            guard let scope = last.scopes?[old[place]] else { return all }
+            guard let now = new.firstIndex(where: { $0.hasPrefix("+") && self.scopes?[$0]?.includes(scope) == true })
+            else { return scope.beginnings }
+            let denies: Set<String> = Set(new[..<now].filter { $0.hasPrefix("-") }).subtracting(old[..<place])
+            let denied: Set<String> = Set(denies.flatMap { self.scopes?[$0]?.beginnings ?? all })
+            return denied.isSuperset(of: all) ? scope.beginnings : denied
         }
+        return Set(parts.joined())
     }
 }
 
@@ -91,21 +102,10 @@ extension DestinationRules {
         guard case .permissions(let permissions) = rule else { return rule == .action(.allow) ? first + ["+"] : [] }
         let steps: [String] = permissions.flatMap { permission -> [String] in
             let condition: String = digest("\(permission)")
-            if permission.action == .deny { return ["-" + condition] }
-            scopes["+" + condition] = PermissionScope(permission)
-            return permission.token == nil ? ["+" + condition] : ["+" + condition, "-" + condition]
+            let signs: [String] = permission.action == .deny ? ["-"] : permission.token == nil ? ["+"] : ["+", "-"]
+            for sign in signs { scopes[sign + condition] = PermissionScope(permission) }
+            return signs.map { $0 + condition }
         }
         return first + steps + (self.fallback == .allow ? ["+"] : [])
-    }
-}
-
-extension [String] {
-    /// True if each step that allowed is still there or is included in another, and no further deny stands before that.
-    fileprivate func admitsAll(of old: [String], includes: (String, String) -> Bool) -> Bool {
-        self == old
-            || old.indices.filter { old[$0].hasPrefix("+") }.allSatisfy { place in
-                guard let now = self.firstIndex(where: { includes($0, old[place]) }) else { return false }
-                return Set(self[..<now].filter { $0.hasPrefix("-") }).isSubset(of: old[..<place])
-            }
     }
 }

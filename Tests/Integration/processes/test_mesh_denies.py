@@ -1,4 +1,4 @@
-# takes: 240 s
+# takes: 280 s
 # needs: envoy, envoy 1.37.0, envoy 1.38.2
 """A deny ends the traffic of its caller, and no other.
 
@@ -19,7 +19,7 @@ import socket
 import time
 
 import pytest
-from feeds import CALLERS, GRACE, Scene, feed
+from feeds import CALLERS, GRACE, Listener, Scene, feed
 from harness import PRODUCTION, Load, Token, eventually, find_envoy, free_port, run, stays
 from harness.waiting import SEED
 
@@ -79,6 +79,48 @@ def test_only_allowed_callers_are_served(cluster, mesh, protocol, proxy, envoy_k
             scene.write(rules)
             scene.check()
         stays(scene.holds_all, seconds=GRACE)
+
+
+@pytest.mark.parametrize(("proxy", "source"), [("envoy", "*"), ("terminating", "shop")])
+def test_a_deny_of_some_requests_ends_only_the_streams_that_may_be_among_them(mesh, proxy, source):
+    long = "/feed/" + "x" * 90
+    # Each deny is added to the earlier ones.
+    steps = [
+        (
+            {"PathPrefix": "/feed/admin/"},
+            ["/feed/admin", "/feed/Admin/a", "/feed//admin/", "/feed%2Fadmin/a", "/feed;a/admin/a"],
+        ),
+        ({"Methods": ["DELETE"]}, []),
+        ({"PathExact": "/feed/chat", "Methods": ["GET"]}, ["/feed/chat?room=/feed/admin/%2F"]),
+        ({"PathPrefix": long}, [long + "/a"]),
+        ({"PathRegex": "/feed/[0-9]+"}, ["/feed/7"]),
+    ]
+
+    def write(denies):
+        permissions = [{"Action": "deny", "HTTP": one} for one in denies]
+        permissions.append({"Action": "allow", "HTTP": {"PathPrefix": "/"}})
+        sources = [{"Name": source, "Permissions": permissions}]
+        mesh.write({"Kind": "service-intentions", "Name": "feed", "Sources": sources})
+
+    def listen(path):
+        greeting = f"GET {path} HTTP/1.1\r\nHost: feed\r\n\r\n".encode()
+        return Listener(scene.address, scene.clients["shop"], scene.server_name, greeting)
+
+    def running():
+        return {path for path, one in streams.items() if not one.ended.is_set()}
+
+    with feed("http") as port:
+        scene = Scene(mesh, "http", proxy, port)
+        scene.check()
+        write([])
+        streams = {path: listen(path) for _, paths in steps for path in paths}
+        assert all(one.is_served() for one in streams.values())
+        left = set(streams)
+        for number, (_, ended) in enumerate(steps, start=1):
+            write(deny for deny, _ in steps[:number])
+            left -= set(ended)
+            eventually(running, left.issuperset)
+            stays(lambda left=left: running() == left, seconds=GRACE if left else 0)
 
 
 def test_thousands_of_denies_below_a_wildcard_hold_in_the_handshake(mesh):

@@ -174,6 +174,15 @@ struct ConnectionGateTests {
                 kept += 1
                 #expect(allowed.filter { $0.hasPrefix(source) }.isSubset(of: now), "\(intentions)")
             }
+            for request in allowed.subtracting(now) {
+                let source = String(request.prefix(1))
+                let (new, old) = (next.marks[source].split(separator: "\t"), gate?.marks[source] ?? "")
+                let losses = new.dropFirst().filter { !old.contains($0) }.map { $0.dropFirst(8) }
+                let forms = [request.dropFirst().lowercased(), String(request.drop { $0 != "/" })]
+                let isEnded =
+                    !old.hasPrefix(new[0]) || losses.contains { loss in forms.contains { $0.hasPrefix(loss) } }
+                #expect(isEnded, "\(request) after \(intentions)")
+            }
             (gate, allowed) = (next, now)
         }
         #expect(kept > scaled(1200))
@@ -199,6 +208,20 @@ struct ConnectionGateTests {
         }
         #expect(marks(widening) == 1)
         #expect(marks(widening.reversed()) == widening.count)
+    }
+
+    @Test func aMarkHasBoundedLosses() {
+        var (gate, permissions) = (
+            ConnectionGate?.none, [Permission(action: .allow, http: HTTPMatch(path: .prefix("/")))]
+        )
+        let counts = (0...34).map { number -> Int in
+            let intention = Intention(source: "*", destination: "web", rule: .permissions(permissions))
+            gate = ConnectionGate(
+                DestinationRules(intentions: [intention], fallback: .deny), readsRequests: true, after: gate)
+            permissions.insert(Permission(action: .deny, http: HTTPMatch(path: .prefix("/\(number)/"))), at: 0)
+            return gate?.marks["a"].count { $0 == "\t" } ?? -1
+        }
+        #expect(counts == Array(0...32) + [0, 1])
     }
 
     @Test func aForgottenHistoryDoesNotBringItsFirstMarkBack() {

@@ -151,13 +151,11 @@ func failure(ofRequest id: ContextID) -> Counter? {
     if status >= 500 { return .errors }
     // The caller's proxy may repeat a request that has not reached the service.
     guard details.elementsEqual(text("via_upstream")) else { return nil }
-    let name: Text = text("grpc-status")
     // The response's trailers, and its headers.
     for map in (Int32(2)...3).reversed() {
-        var (start, count): (UnsafePointer<UInt8>?, Int) = (nil, 0)
-        guard getHeader(map, name.baseAddress.unsafelyUnwrapped, name.count, &start, &count) == 0, count > 0
-        else { continue }
-        switch Text(start: start, count: count).prefix(3).reduce(0, { $0 * 10 + Int($1 & 15) }) {
+        let code: Text = header("grpc-status", in: map)
+        if code.isEmpty { continue }
+        switch code.prefix(3).reduce(0, { $0 * 10 + Int($1 & 15) }) {
         // UNKNOWN, DEADLINE_EXCEEDED, UNIMPLEMENTED, INTERNAL, UNAVAILABLE and DATA_LOSS
         case 2, 4, 12...15: return .rpcErrors
         default: return nil

@@ -3,7 +3,7 @@
 // `generate` compiles it into Generated/.
 //
 // Each version of the filter's settings is a root context. Its root id is a table of marks, which `CallerMarks` writes. Envoy keeps the
-// version with which a stream began. So a new version finds the streams whose caller had another mark then.
+// version with which a stream began. So a new version finds the streams whose caller had another mark then, or has lost such requests since.
 //
 // Each thread of Envoy has one instance of the module for all versions and services.
 
@@ -20,7 +20,11 @@ let (tickMilliseconds, endsPerTick): (UInt32, Int) = (5, 64)
 /// Without such work, ticks only look for streams to count.
 let idleTickMilliseconds: UInt32 = 2_000
 let markLength: Int = 8
-let (newline, exclamationMark): (UInt8, UInt8) = (10, 33)
+let newline: UInt8 = 10
+let exclamationMark: UInt8 = 33
+let tab: UInt8 = 9
+let slash: UInt8 = 47
+let questionMark: UInt8 = 63
 
 struct Stream {
     enum State {
@@ -35,6 +39,7 @@ struct Stream {
 
     let id: ContextID
     var state: State = .open
+    var request: RequestHead = .init()
     var isCounted: Bool = false
     /// Counts the stream as open.
     var gauge: MetricID?
@@ -102,6 +107,14 @@ func property(_ path: StaticString, of context: ContextID) -> Text {
     return Text(start: start, count: isFound ? count : 0)
 }
 
+/// Of the stream that is entered. Empty if it lacks the header.
+/// - Parameter map: 0 for the request's headers, 2 for the response's, and 3 for its trailers.
+func header(_ name: StaticString, in map: Int32) -> Text {
+    var (start, count): (UnsafePointer<UInt8>?, Int) = (nil, 0)
+    let isFound: Bool = getHeader(map, name.utf8Start, name.utf8CodeUnitCount, &start, &count) == 0
+    return Text(start: start, count: isFound ? count : 0)
+}
+
 func table(of context: ContextID) -> Text { property("plugin_root_id", of: context) }
 
 func monotonicTime() -> UInt64 {
@@ -116,13 +129,13 @@ extension Text {
     /// The first line of a table names the filter.
     var firstLine: Slice<Text> { self.prefix { $0 != newline } }
 
-    /// Each further line has a mark and the end of a URI. The first one that fits counts, and the last one fits all.
-    func mark(of caller: Text) -> Slice<Text> {
+    /// Each further line has a mark, the end of a URI, and perhaps losses. The first one that fits counts, and the last one fits all.
+    func line(of caller: Text) -> Slice<Text> {
         var line: Slice<Text> = self.firstLine
         while true {
             line = self[(line.endIndex + 1)...].prefix { $0 != newline }
-            let end: Slice<Text> = line.dropFirst(markLength)
-            if caller.suffix(end.count).elementsEqual(end) { return line.prefix(markLength) }
+            let end: Slice<Text> = line.dropFirst(markLength).prefix { $0 != tab }
+            if caller.suffix(end.count).elementsEqual(end) { return line }
         }
     }
 }
@@ -193,10 +206,16 @@ func endStreams(of root: ContextID, at now: UInt64) -> Bool {
             // A handshake that is under way still follows the old rules.
             let caller: Text = property("connection\0uri_san_peer_certificate", of: stream.id)
             if caller.isEmpty { return }
-            let mark: Slice<Text> = new.mark(of: caller)
-            let end: UInt64 = mark.first == exclamationMark ? min(deadline, now + shortGrace) : deadline
-            stream.state =
-                table(of: stream.id).mark(of: caller).elementsEqual(mark) ? .open : .revoked(root, deadline: end)
+            let (line, old): (Slice<Text>, Slice<Text>) = (new.line(of: caller), table(of: stream.id).line(of: caller))
+            guard line.prefix(markLength).elementsEqual(old.prefix(markLength)) else {
+                let end: UInt64 = line.first == exclamationMark ? min(deadline, now + shortGrace) : deadline
+                stream.state = .revoked(root, deadline: end)
+                return
+            }
+            let isLost: Bool = line.hasLoss { loss in
+                stream.request.mayBegin(with: loss.dropFirst(markLength)) && !old.hasLoss { $0.elementsEqual(loss) }
+            }
+            stream.state = isLost ? .revoked(root, deadline: deadline) : .open
         case .revoked(root, let deadline):
             hasWork = true
             guard deadline <= now, endsLeft > 0 else { return }

@@ -15,6 +15,8 @@ from .world import INSTANCES, TCP_PORTS, Call, Entries, Revocation
 
 #: So many seconds after a deny has arrived, the streams that it ends are gone.
 GRACE = 3.5
+#: A deny ends its streams within so many seconds.
+PROMISE = 5
 #: The default timeout of a request. A busy machine may need that long for a whole step.
 TIMEOUT = 15
 
@@ -85,7 +87,7 @@ def during_revocation(
         denied = [one for one in streams if (one.call.source, one.service) == revocation[:2]]
         start = time.monotonic()
         time.sleep(GRACE)
-        while time.monotonic() < start + patience and not all(one.has_ended() for one in denied):
+        while time.monotonic() < start + min(patience, PROMISE) and not all(one.has_ended() for one in denied):
             time.sleep(0.1)
         for one in streams:
             has_ended = one.has_ended()
