@@ -116,7 +116,11 @@ enum EquivalentSpellings {
     static let hiddenDots = ".*\(dots)(?:(?:\(endOfDots)).*)?"
     /// The same for a path with its query.
     static let hiddenDotsInTarget: Expression? = Expression { "[^?]*\(dots)(?:(?:\(endOfDots)|\\?)\($0)*)?" }
-    private static let dots: String = "\(oneSlash)(?:\\.|\(escaped("2[eE]"))){1,2}"
+    /// Matches the rest of a request target if it begins with a segment of dots, hidden or not.
+    static func leadingDots(_ anyByte: String) -> String { "\(bareDots)(?:(?:\(endOfDots)|\\?)\(anyByte)*)?" }
+
+    private static let bareDots: String = "(?:\\.|\(escaped("2[eE]"))){1,2}"
+    private static let dots: String = oneSlash + bareDots
     private static let endOfDots: String = "\(oneSlash)|;|\(escaped("3[bB]"))|\(cut)"
 
     /// Matches a path or a request target whose segments differ between servers: some merge or decode these slashes.

@@ -112,6 +112,20 @@ def test_no_spelling_of_a_guarded_path_gets_through_an_open_rule(mesh, visit):
     assert [visit("b", "/users/ann%2Fdelete").status, visit("c", "/open/..%2Fadmin").status] == [403, 403]
 
 
+@pytest.mark.parametrize("way", ["subset", "failover"])
+def test_no_spelling_of_a_guarded_path_reaches_its_instances_under_another_name(mesh, visit, way):
+    resolver = {"Kind": "service-resolver"}
+    if way == "subset":
+        mesh.write({**resolver, "Name": "shop", "Subsets": {"all": {"OnlyPassing": True}}})
+        mesh.write({**resolver, "Name": "alias", "Redirect": {"Service": "shop", "ServiceSubset": "all"}})
+    else:
+        mesh.write({**resolver, "Name": "alias", "Failover": {"*": {"Service": "shop"}}})
+    guarded = {"Matches": [path("prefix", "/admin")], "Filters": {"JWT": JWT}, "Services": SHOP}
+    mesh.write(route("a", guarded, {"Services": [{"Name": "alias"}]}))
+    eventually(lambda: visit("a", "//other").text == "//other")
+    assert [visit("a", one).status for one in ("//admin", "/Admin", "/%2Fadmin")] == [403] * 3
+
+
 def test_a_rewrite_is_no_way_to_a_guarded_path_or_out_of_its_folder(mesh, visit):
     def rewriting(prefix, new, **filters):
         filters["URLRewrite"] = {"Path": new}
@@ -128,10 +142,14 @@ def test_a_rewrite_is_no_way_to_a_guarded_path_or_out_of_its_folder(mesh, visit)
     ]
     for host, target, seen in honest:
         eventually(lambda host=host, target=target: visit(host, target).text, seen.__eq__)
-    evasive = [("a", f"/api{one}admin") for one in ["", "/", "//", "/%2F", "%2F", "/a/..%2F"]]
+    evasive = [("a", f"/api{one}admin") for one in ["", "/", "//", "/%2F", "%2F", "/a/..%2F", "//x/", "//x//"]]
     evasive += [("b", one) for one in ["/..%2Fsecret", "/a%2F..?q", "/%252e%252e/secret"]]
     evasive += [("c", f"/admin{one}.css") for one in [";", "%3B", "%3F", "%23"]]
     assert [one for one in evasive if visit(*one).status != 403] == []
+    # No rule is left for these.
+    dots = [dot * count + end for dot in [".", "%2e", "%252E"] for count in (1, 2) for end in ["/", "%2F", ";x/"]]
+    assert [one for one in dots if visit("a", f"/api{one}admin").status not in (403, 404)] == []
+    assert [visit("a", one).text for one in ("/api.json", "/api//x/other")] == ["/.json", "//x/other"]
     # Newer versions of Envoy resolve these dots before the rewrite.
     answer = visit("b", "/..;/secret")
     assert answer.status == 403 or answer.text == "/public/secret"

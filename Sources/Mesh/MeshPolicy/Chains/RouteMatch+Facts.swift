@@ -59,6 +59,7 @@ extension RouteMatch.Test {
         case .prefix(let text): TextTest.prefix(text).fits(value)
         case .suffix(let text): TextTest.suffix(text).fits(value)
         case .regex(let text): Expression(text).map { TextTest.expression($0).fits(value) } ?? false
+        case .expression(let expression): TextTest.expression(expression).fits(value)
         }
     }
 }

@@ -6,15 +6,17 @@ extension RouteMatch {
         public var replacement: String
     }
 
-    /// Leaves out requests that the rewrite would lead out of its folder. With `/docs` to `/public/`, the request
-    /// `/docs../secret` would become `/public/../secret`.
+    /// Leaves out requests in which the rewrite would make a segment of dots. With `/docs` to `/public/`, the request
+    /// `/docs../secret` would become `/public/../secret`. And `/docs./admin` would pass the rule for `/docs/admin`.
     public func confined(to replacement: String) -> RouteMatch {
-        guard case .prefix(let prefix)? = self.path, !prefix.hasSuffix("/"), replacement.hasSuffix("/"),
-            replacement != "/"
-        else { return self }
+        guard case .prefix(let prefix)? = self.path, !prefix.hasSuffix("/"), replacement.hasSuffix("/") else {
+            return self
+        }
         var match: RouteMatch = self
-        let escape: Test.Value =
-            self.ignoresCase ? .regex("(?i)" + quotedExpression(prefix + "..") + ".*") : .prefix(prefix + "..")
+        let start: String = "(?\(self.ignoresCase ? "i" : ""):\(quotedExpression(prefix)))"
+        let dots: Expression? = Expression { start + EquivalentSpellings.leadingDots($0) }
+        // The prefix may be too long for an expression.
+        let escape: Test.Value = dots.map { .expression($0) } ?? .prefix(prefix + ".")
         match.headers.append(Test(name: ":path", value: escape, isInverted: true))
         return match
     }

@@ -24,6 +24,8 @@ extension RouteMatch.Test {
         case .prefix(let text): "\(self.name) begins \(not)with \(text)"
         case .suffix(let text): "\(self.name) ends \(not)with \(text)"
         case .regex(let expression): "\(self.name) \(self.isInverted ? "does not match" : "matches") \(expression)"
+        case .expression(let expression):
+            "\(self.name) \(self.isInverted ? "does not match" : "matches") \(expression.text)"
         }
     }
 }

@@ -18,6 +18,8 @@ public struct RouteMatch: Sendable, Equatable {
             case suffix(String)
             /// In RE2 syntax, for the whole value.
             case regex(String)
+            /// One of our own, which also matches bytes that are no UTF-8.
+            case expression(Expression)
         }
 
         public var name: String

@@ -42,6 +42,7 @@ struct RequestSet {
             case .regex(let text):
                 guard let expression = Expression(text) else { return nil }
                 condition.test = .expression(expression)
+            case .expression(let expression): condition.test = .expression(expression)
             }
             self.conditions.append(condition)
         }

@@ -48,6 +48,8 @@ extension ProxySnapshot {
         route.ignorePortInHostMatching = true
         var clusters: Set<String> = []
         let crossing: Set<String> = self.clustersWithFailover
+        let services: [String: [ServiceIdentity]] = Dictionary(
+            self.upstreams.flatMap(\.effectiveRouting.clusters).map { ($0.name, $0.identities) }, uniquingKeysWith: +)
         route.virtualHosts = try hosts.map { settings in
             var host = EnvoyVirtualHost()
             host.name = settings.name
@@ -58,7 +60,10 @@ extension ProxySnapshot {
             let routes: [UpstreamRouting.Route] = all.map { self.route($0) }
             let rewritten: Set<String> = Set(routes.compactMap(\.prefixRewrittenToFolder))
             if !all.allSatisfy(\.match.takesAllPaths) { host.routes.append(EnvoyRoute(refusing: .hiddenDots)) }
-            for (written, (route, rivals)) in zip(all, zip(routes, Self.laterTokens(all, routes))) {
+            // Several clusters share instances, such as that of a subset and that of its service.
+            let reached: [[ServiceIdentity]] = routes.map { $0.legs.flatMap { services[$0.cluster] ?? [] } }
+            let later: [Set<TokenRequirement?>] = TokenRequirement.rivals(of: all.map(\.token), leadingTo: reached)
+            for (written, (route, rivals)) in zip(all, zip(routes, later)) {
                 clusters.formUnion(route.legs.map(\.cluster))
                 var messages = try route.messages(crossing)
                 if let token = written.token {
@@ -71,25 +76,15 @@ extension ProxySnapshot {
                 }
                 host.routes += messages
                 if written.token != nil, !rivals.isEmpty, !route.match.takesAllPaths {
-                    let spelled: [RouteMatch] = [route.match] + route.match.withoutSlash(after: rewritten)
-                    host.routes += spelled.map { EnvoyRoute(refusing: $0.inAnySpelling) }
+                    let spelled: [RouteMatch] =
+                        [route.match.inAnySpelling] + route.match.inAnySpelling(afterRewriteOf: rewritten)
+                    host.routes += spelled.map(EnvoyRoute.init(refusing:))
                 }
             }
             return host
         }
         route.retryRefusals(of: self.identity)
         return (route, clusters.sorted())
-    }
-
-    /// For each route, the other tokens with which later routes lead to one of its clusters. Nil stands for no token.
-    private static func laterTokens(_ all: [APIGateway.Route], _ routes: [UpstreamRouting.Route]) -> [Set<
-        TokenRequirement?
-    >] {
-        var byCluster: [String: Set<TokenRequirement?>] = [:]
-        return zip(all, routes).reversed().map { (written, route) -> Set<TokenRequirement?> in
-            defer { for leg in route.legs { byCluster[leg.cluster, default: []].insert(written.token) } }
-            return Set(route.legs.flatMap { byCluster[$0.cluster] ?? [] }).subtracting([written.token])
-        }.reversed()
     }
 
     private var clustersWithFailover: Set<String> {

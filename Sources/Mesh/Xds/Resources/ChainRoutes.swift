@@ -166,6 +166,7 @@ extension EnvoyStringMatcher {
         case .prefix(let text): self.prefix = text
         case .suffix(let text): self.suffix = text
         case .regex(let expression): self.safeRegex.regex = expression
+        case .expression(let expression): self.safeRegex.regex = expression.text
         }
     }
 }

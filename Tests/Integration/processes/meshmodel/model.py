@@ -81,13 +81,18 @@ def healthy(entries: Entries, service: str, subset: str) -> list[str]:
     ]
 
 
-def groups(entries: Entries, leg: Leg) -> list[list[str]]:
-    """The instances of the target and of each failover target, if it has any."""
+def targets_of(entries: Entries, leg: Leg) -> list[tuple[str, str]]:
+    """The service and subset of the target, and of each failover target."""
     service, subset = resolved(entries, leg.service, leg.subset)
     sections = at(entry(entries, "service-resolver", service), "Failover")
     failover = at(sections, subset) or at(sections, "*")
     others = [resolved(entries, *moved(service, subset, to)) for to in failover.get("Targets") or [failover]]
-    return [found for target in [(service, subset), *others] if (found := healthy(entries, *target))]
+    return [(service, subset), *others]
+
+
+def groups(entries: Entries, leg: Leg) -> list[list[str]]:
+    """The instances of each target, if it has any."""
+    return [found for target in targets_of(entries, leg) if (found := healthy(entries, *target))]
 
 
 def split(entries: Entries, leg: Leg, is_final: bool = False) -> Iterator[Leg]:
@@ -203,12 +208,12 @@ def chosen(entries: Entries, call: Call) -> gateways.Choice | int:
     """The rule that a gateway chooses, or else the status of its own response."""
     choices = gateways.candidates(entries, call)
 
-    def targets(choice: gateways.Choice) -> set[tuple[str, str]]:
+    def targets(choice: gateways.Choice) -> set[str]:
         legs = route_of_rule(entries, choice.http, choice.rule).legs
-        return {resolved(entries, leg.service, leg.subset) for leg in legs} or {("", "")}
+        return {service for leg in legs for service, _ in targets_of(entries, leg)}
 
     def rivals(place: int) -> list[Block]:
-        """The other JWTs with which later rules lead to the same instances."""
+        """The other JWTs with which later rules lead to the same service."""
         own, later = choices[place], choices[place + 1 :]
         return [one.demand for one in later if one.demand != own.demand and targets(one) & targets(own)]
 
