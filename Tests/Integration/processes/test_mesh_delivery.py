@@ -444,6 +444,31 @@ def test_a_sidecar_gets_no_port_that_its_service_needs(cluster):
         cluster.agent().put(f"/v1/agent/service/deregister/{name}")
 
 
+@pytest.mark.parametrize("is_service_first", [True, False])
+def test_an_upstream_gets_no_port_of_a_service_without_a_sidecar(cluster, is_service_first):
+    agent, port = cluster.agent(), free_port()
+
+    def web(local_port, **proxy):
+        upstreams = [{"DestinationName": "db", "LocalBindPort": local_port}]
+        sidecar = {"Proxy": {"Upstreams": upstreams, **proxy}, "Check": {"TTL": "1h"}}
+        return {"Name": "web", "Port": 8080, "Connect": {"SidecarService": sidecar}}
+
+    billing = {"Name": "billing", "Port": port}
+    for service, caller, status in [
+        (billing, web(port), 400),
+        (billing | {"Address": "127.0.0.1"}, web(port), 400),
+        (billing | {"Address": "192.0.2.1"}, web(port), 200),
+        (billing, web(port, Config={"bind_address": "0.0.0.0"}), 200),
+        (billing, web(port + 1), 200),
+    ]:
+        first, second = (service, caller) if is_service_first else (caller, service)
+        agent.put("/v1/agent/service/register", first)
+        answer = agent.ask("/v1/agent/service/register", "PUT", second)
+        assert answer.status == status and (answer.ok or "can't have the port" in answer.text), second
+        for name in ("web", "billing"):
+            agent.ask(f"/v1/agent/service/deregister/{name}", "PUT")
+
+
 def test_the_built_in_proxy_keeps_its_neighbors_while_the_agent_is_away(mesh):
     mesh.allow("web", "api")
     api, web = mesh.service("api", envoy=False), mesh.service("web", envoy=False, upstreams=["api"])

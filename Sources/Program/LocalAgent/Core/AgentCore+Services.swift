@@ -169,7 +169,7 @@ extension AgentCore {
         // Files are applied one service after another, so two of them may exchange their ports. `demandOwnPorts` checks those.
         if !configured {
             let (ports, node): (ProxyPortIndex, String) = (self.rows.services.proxyPorts, self.settings.address)
-            if let text = ports.conflict(of: plain, node: node)
+            if let text = ports.conflict(of: definition, node: node)
                 ?? ports.sharedListener(of: plain, replacing: old?.definition, node: node)
             {
                 throw .invalid(text)

@@ -11,6 +11,8 @@ struct ProxyPort: Sendable {
     var user: String
     /// True for an upstream and an exposed path. False for the ports at which callers of the mesh arrive.
     var isAdded: Bool = false
+    /// The name of a service that has registered this port itself.
+    var service: String?
 
     /// Nil unless connections for one can reach the other.
     func conflict(with other: ProxyPort) -> String? {
@@ -25,17 +27,31 @@ struct ProxyPort: Sendable {
     }
 }
 
-/// The ports of one sidecar's registration. None for other services.
+/// The ports of a sidecar's registration, or the port of a plain service. None for gateways.
 struct ProxyPorts: Sendable {
     private(set) var all: [ProxyPort] = []
-    /// The registered address, or "". Nil if the registration sets `bind_address` or `bind_port`, as for a network of its own.
+    /// The registered address, or "" for this machine. Nil if the registration sets `bind_address` or `bind_port`, as for a network of its own.
     private(set) var host: String?
 
+    /// The service of a sidecar.
+    private(set) var destination: String?
+
     init(_ definition: ServiceDefinition) {
+        let host: String = ["127.0.0.1", "localhost", "::1"].contains(definition.address) ? "" : definition.address
+        if definition.kind.isEmpty, definition.sidecar.isEmpty, definition.port > 0 {
+            let address: String = definition.address.isEmpty ? "127.0.0.1" : definition.address
+            self.host = host
+            self.all = [
+                ProxyPort(
+                    address: listeningAddress(address) ?? address, port: Int(definition.port),
+                    user: "the service \(definition.name)", service: definition.name)
+            ]
+        }
         guard definition.kind == "connect-proxy" else { return }
         let proxy = ProxyBlock(stored: definition.proxyJSON)
         let (id, config): (String, [String: JSONValue]) = (definition.effectiveID, proxy.config)
-        if config["bind_address"] == nil, config["bind_port"] == nil { self.host = definition.address }
+        if config["bind_address"] == nil, config["bind_port"] == nil { self.host = host }
+        self.destination = proxy.destinationServiceName
         let address: String = listeningAddress(config["bind_address"]?.text ?? definition.address) ?? "0.0.0.0"
         if proxy.localServiceSocketPath.isEmpty {
             let local: String = proxy.localServiceAddress.isEmpty ? "127.0.0.1" : proxy.localServiceAddress
@@ -71,7 +87,7 @@ struct ProxyPorts: Sendable {
     }
 }
 
-/// The ports of all sidecars that have no network of their own, and the listeners of all upstreams.
+/// The ports of all services and sidecars that have no network of their own, and the listeners of all upstreams.
 struct ProxyPortIndex: Sendable {
     private struct Key: Hashable {
         var host: String
@@ -80,6 +96,8 @@ struct ProxyPortIndex: Sendable {
     }
 
     private var users: [Key: [ByteKey: ProxyPort]] = [:]
+    /// The number of sidecars of each service. A sidecar's registration tells better where its service listens.
+    private var sidecars: [String: Int] = [:]
     /// By `UpstreamListener.key` and the sidecar's id.
     private var listeners: [UpstreamListener.Place: [ByteKey: [UpstreamListener]]] = [:]
 
@@ -89,7 +107,12 @@ struct ProxyPortIndex: Sendable {
                 self.listeners[key, default: [:]][id] = isNew ? own : nil
                 if self.listeners[key]?.isEmpty == true { self.listeners[key] = nil }
             }
-            guard let ports = definition.map(ProxyPorts.init), let host = ports.host else { continue }
+            guard let ports = definition.map(ProxyPorts.init) else { continue }
+            if let service = ports.destination {
+                self.sidecars[service, default: 0] += isNew ? 1 : -1
+                if self.sidecars[service] == 0 { self.sidecars[service] = nil }
+            }
+            guard let host = ports.host else { continue }
             for one in ports.all {
                 let key = Key(host: host, port: one.port, isAdded: one.isAdded)
                 self.users[key, default: [:]][id] = isNew ? one : nil
@@ -124,15 +147,19 @@ struct ProxyPortIndex: Sendable {
     func conflict(of definition: ServiceDefinition, node: String) -> String? {
         let (ports, hosts): (ProxyPorts, [String]) = (ProxyPorts(definition), ["", node])
         guard let own = ports.host, hosts.contains(own) else { return nil }
-        for one in ports.all {
+        func counts(_ port: ProxyPort) -> Bool {
+            port.service.map { self.sidecars[$0] == nil && $0 != ports.destination } ?? true
+        }
+        for one in ports.all.filter(counts) {
             for host in hosts {
                 let others: [ByteKey: ProxyPort] =
                     self.users[Key(host: host, port: one.port, isAdded: !one.isAdded)] ?? [:]
                 let found: [String] = others.filter { $0.key != ByteKey(definition.effectiveID) }.compactMap {
-                    one.conflict(with: $0.value)
+                    counts($0.value) ? one.conflict(with: $0.value) : nil
                 }
                 if let text = found.min() {
-                    return text + ". If this sidecar has a network of its own, set bind_address in its Config"
+                    return text + ". If \(one.service == nil ? "this" : "that") sidecar has a network of its own, "
+                        + "set bind_address in its Config"
                 }
             }
         }
