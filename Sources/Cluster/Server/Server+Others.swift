@@ -11,7 +11,7 @@ extension Server {
                 group.addTask {
                     let address = self.peers.address(of: other.id) ?? other.address
                     let answer = await self.ask(request, ofServerAt: address, timeout: timeout)
-                    return OtherServer(name: other.name, answer: answer?.status == 200 ? answer : nil)
+                    return OtherServer(name: other.name, reply: answer)
                 }
             }
             return await group.reduce(into: []) { $0.append($1) }.sorted { $0.name < $1.name }

@@ -17,6 +17,8 @@ struct ErasureHandler: Sendable {
     /// The value of `OldValues.parameter` with which one server asks another for its `ErasureProgress`.
     static let question: String = "erasure"
     private static let waitingTime: Nanoseconds = .seconds(4)
+    /// A server that has not answered the leader for this long is away.
+    private static let silence: Nanoseconds = .seconds(2)
 
     /// The response is `false` if the records have never changed. With `?confirm`, it only waits again for the earlier orders.
     func erase(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
@@ -96,7 +98,7 @@ struct ErasureHandler: Sendable {
             ?? ErasureProgress(isDone: true)
     }
 
-    /// A server that is silent, or of an older version, has no progress.
+    /// A server that is away, or of an older version, has no progress.
     private func progressOfAll(
         _ api: HTTPAPI, _ request: APIRequest
     ) async throws(APIError) -> [(name: String, progress: ErasureProgress?)] {
@@ -106,11 +108,29 @@ struct ErasureHandler: Sendable {
             "\(HistoryHandlers.path)?\(OldValues.parameter)=\(Self.question)", for: request)
         async let others: [OtherServer] = server.askOthers(question, timeout: Self.waitingTime + .seconds(2))
         var all: [(name: String, progress: ErasureProgress?)] = [(server.identity.nodeName, await self.ownProgress())]
-        for other in await others {
+        let replies: [OtherServer] = await others
+        // An older version refuses the question. A server that is busy, or has just stopped, gets a moment.
+        let late: [String] = replies.filter { ($0.status ?? 500) >= 429 }.map(\.name)
+        var health: [ServerHealth] = []
+        if !late.isEmpty {
+            _ = await request.pause(Self.silence)
+            health = ServerHealth.all(try await APIError.converting(await server.raftStatus()))
+        }
+        for other in replies {
             let body: Data? = other.answer?.body
-            all.append((other.name, body.flatMap { try? JSONDecoder().decode(ErasureProgress.self, from: $0) }))
+            let told: ErasureProgress? = body.flatMap { try? JSONDecoder().decode(ErasureProgress.self, from: $0) }
+            let known: ServerHealth? = health.first { $0.member.name == other.name && late.contains(other.name) }
+            all.append((other.name, told ?? known.flatMap(Self.progress)))
         }
         return all.sorted { $0.name < $1.name }
+    }
+
+    /// For a server that has not told its progress. Nil unless the leader still hears it.
+    private static func progress(of server: ServerHealth) -> ErasureProgress? {
+        guard server.isLeader || server.lastContact < Self.silence else { return nil }
+        var progress: ErasureProgress = .init(isDone: false)
+        if server.isStalled { progress.Problem = "it stores no writes" }
+        return progress
     }
 
     private static func warnings(_ servers: [(name: String, progress: ErasureProgress?)]) -> [String] {

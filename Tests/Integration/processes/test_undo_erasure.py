@@ -9,12 +9,14 @@ import os
 import pathlib
 import random
 import shutil
+import time
 import zlib
 
 import backups
 import pytest
 from disks import mount_small_disk
 from harness import OPEN, PRODUCTION, SERAI, Cluster, eventually, find_previous, run
+from machines import delay_syncs, equip, followers
 from undoing import history
 
 SECRET = b"leaked-secret"
@@ -75,6 +77,22 @@ def test_running_servers_lose_it_at_once_and_the_others_when_they_start(folder):
         assert agent.ask("/v1/kv/only-before?raw").text == "precious"
         assert agent.ask("/v1/kv/db/password?raw").text == "new"
         assert agent.get("/v1/config/service-defaults/db")["Meta"] == {"key": "new"}
+
+
+def test_the_command_waits_for_a_server_that_is_too_slow_to_reply(folder):
+    with equip(Cluster(folder, PRODUCTION.sized(3))) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+        cluster.expect("disk is slow")
+        leader, slow = cluster.leader(), followers(cluster)[0]
+        for value in (SECRET, "new"):
+            leader.put("/v1/kv/password", value)
+        eventually(lambda: files_with(slow, SECRET))
+        delay_syncs(slow, 9000)
+        erasure = pool.submit(leader.serai, "kv", "history", "-erase", "password", check=False)
+        time.sleep(10)
+        assert not erasure.done() or erasure.result().returncode
+        delay_syncs(slow, 0)
+        assert erasure.result().returncode or not files_with(slow, SECRET)
+        eventually(lambda: not files_with(slow, SECRET))
 
 
 def test_a_server_that_misses_an_erasure_and_a_restore_loses_it(folder):

@@ -4,9 +4,12 @@ import Protocol
 public struct OtherServer: Sendable {
     public var name: String
     public var answer: PeerHTTPResponse?
+    /// Also of a refusal. Nil if no reply has come.
+    public var status: Int?
 
-    public init(name: String, answer: PeerHTTPResponse?) {
+    public init(name: String, reply: PeerHTTPResponse?) {
         self.name = name
-        self.answer = answer
+        self.answer = reply?.status == 200 ? reply : nil
+        self.status = reply.map { Int($0.status) }
     }
 }
