@@ -105,10 +105,13 @@ public struct CallCoverage: Codable, Sendable {
 
     /// Where the counts begin.
     public var Since: String
-    /// True if no call of the time that was asked for is missing or hidden.
+    /// True if no call of the time that was asked for is missing or hidden, except as `Stopped` says.
     public var Complete: Bool
     /// When the record began, or its last gap ended.
     public var CompleteSince: String
+    /// The first 100 services of which a proxy has stopped or lost its agent in that time, with `*` for unknown ones.
+    /// A call is missing if neither end has reported it.
+    public var Stopped: [String]
     /// False if no leader has answered.
     public var Current: Bool
     /// The first 100 that don't report.
@@ -122,21 +125,24 @@ public struct CallCoverage: Codable, Sendable {
     /// - Parameters:
     ///   - start: the time that was asked for.
     ///   - gaps: when calls of each service were last missed. The name is empty for any.
-    public init(_ summary: CallSummary, start: UInt64, gaps: [String: UInt64], silent: [Proxy], mayHide: Bool) {
+    ///   - stops: likewise, when one of its proxies last stopped.
+    public init(
+        _ summary: CallSummary, start: UInt64, gaps: [String: UInt64], stops: [String: UInt64], silent: [Proxy],
+        mayHide: Bool
+    ) {
         let whole: UInt64 = max(summary.began, gaps.values.max() ?? start)
         (self.Since, self.CompleteSince) = (text(max(summary.start, summary.began)), text(whole))
         (self.Current, self.MayHide) = (summary.isCurrent, mayHide)
         (self.Silent, self.SilentCount) = (Array(silent.prefix(100)), silent.count)
         self.Complete = whole <= start && gaps.isEmpty && silent.isEmpty && summary.isCurrent && !mayHide
-        let exception: String = silent.isEmpty && summary.isCurrent && !mayHide ? "." : ", with these exceptions."
+        self.Stopped = stops.keys.sorted().prefix(100).map { $0.isEmpty ? "*" : $0 }
+        let isWhole: Bool = stops.isEmpty && silent.isEmpty && summary.isCurrent && !mayHide
+        let exception: String = isWhole ? "." : ", with these exceptions."
         if gaps.isEmpty {
             let early: String = summary.began > start ? ", its beginning" : ""
             self.Notes = ["The record is complete since \(text(whole))\(early)\(exception)"]
         } else {
-            let names: [String] = gaps.keys.sorted()
-            let whose: String =
-                names.contains("")
-                ? "any service" : names.prefix(5).joined(separator: ", ") + (names.count > 5 ? " and others" : "")
+            let whose: String = gaps[""] == nil ? Self.names(in: gaps) : "any service"
             self.Notes = [
                 "The record is complete since \(text(whole))\(exception)",
                 "It began at \(text(summary.began)). In between, calls of \(whose) may be missing.",
@@ -148,7 +154,17 @@ public struct CallCoverage: Codable, Sendable {
             self.Notes.append("Calls of \(proxy.ID)\(place) may be missing: \(proxy.Reason.text).")
         }
         if silent.count > 5 { self.Notes.append("So may those of \(silent.count - 5) more.") }
+        if let time = stops.values.max() {
+            let whose: String = stops[""] == nil ? "Proxies of \(Self.names(in: stops))" : "Proxies"
+            self.Notes.append(
+                "\(whose) have stopped or lost their agent, last at \(text(time)). "
+                    + "Their last calls count only if the proxy at the other end has reported them.")
+        }
         if mayHide { self.Notes.append("Calls of services that the token may not read are hidden.") }
+    }
+
+    private static func names(in times: [String: UInt64]) -> String {
+        times.keys.sorted().prefix(5).joined(separator: ", ") + (times.count > 5 ? " and others" : "")
     }
 }
 

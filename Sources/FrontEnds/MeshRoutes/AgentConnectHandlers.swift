@@ -129,10 +129,7 @@ struct AgentConnectHandlers {
         var request = request
         request.source = .view(.meshPolicy, isCacheHit: true)
         let id: String = request.query["proxy-id"]
-        let row: LogService? = await self.agent.state().service(id)
-        let block: JSONValue? = row.flatMap { try? JSONValue.parse([UInt8]($0.proxyJson)) }
-        // The caller may speak only for the proxies of this service.
-        let isProxy: Bool = block?.fields["DestinationServiceName"]?.text == service
+        let isProxy: Bool = await self.agent.hasProxy(id, of: service)
         if isProxy { self.builtIn.began(id) }
         defer { if isProxy { self.builtIn.ended(id) } }
         let known: UInt64? = UInt64(request.query["index"])
@@ -232,6 +229,14 @@ struct AgentConnectHandlers {
                 }
             }
         }
+    }
+}
+
+extension LocalAgentAPI {
+    /// A caller with rights for a service may speak only for the proxies of that service.
+    func hasProxy(_ id: String, of service: String) async -> Bool {
+        let block: JSONValue? = await self.state().service(id).flatMap { try? JSONValue.parse([UInt8]($0.proxyJson)) }
+        return block?.fields["DestinationServiceName"]?.text == service
     }
 }
 

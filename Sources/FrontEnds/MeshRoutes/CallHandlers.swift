@@ -156,10 +156,9 @@ public struct CallHandlers: Sendable {
                 }
         }
         (calls.news, calls.underWay.open) = (calls.news.filter(isOwn), calls.underWay.open.filter(isOwn))
-        calls.underWay.stuck = CallTable()
+        (calls.underWay.stuck, calls.services) = (CallTable(), [service])
         let id: String = request.query["proxy-id"]
-        let block: JSONValue? = await agent.state().service(id).flatMap { try? JSONValue.parse([UInt8]($0.proxyJson)) }
-        let isRegistered: Bool = block?.fields["DestinationServiceName"]?.text?.asciiLowercased == service
+        let isRegistered: Bool = await agent.hasProxy(id, of: request.restText)
         self.mesh.tally?.add(calls, by: isRegistered ? id : nil, isStreamed: false)
         return .bool(request, true)
     }
@@ -182,7 +181,7 @@ private struct ShownCalls {
     func list(about services: [String]?, areCallers: Bool, _ api: HTTPAPI, where isWanted: (CallPair) -> Bool)
         -> CallList
     {
-        var gaps: [String: UInt64] = [:]
+        var (gaps, stops): ([String: UInt64], [String: UInt64]) = ([:], [:])
         var rows: [(pair: CallPair, row: CallTable.Row)] = []
         for (pair, row) in self.summary.calls.all {
             if !pair.isGap {
@@ -190,7 +189,8 @@ private struct ShownCalls {
             } else if pair.destination.isEmpty
                 || services?.contains(pair.destination) != false && self.reads(pair.destination)
             {
-                if row.last >= self.start { gaps[pair.destination] = row.last }
+                guard row.last >= self.start else { continue }
+                if pair.isStop { stops[pair.destination] = row.last } else { gaps[pair.destination] = row.last }
             }
         }
         let (readsAll, registry): (Bool, Registry?) = (
@@ -211,7 +211,8 @@ private struct ShownCalls {
         silent = silent.filter(isAsked) + silent.filter { !isAsked($0) }
         let isOwner: Bool = areCallers && services?.allSatisfy(self.caller.owns) == true
         let seesAll: Bool = isOwner || readsAll
-        var record = CallCoverage(self.summary, start: self.start, gaps: gaps, silent: silent, mayHide: !seesAll)
+        var record = CallCoverage(
+            self.summary, start: self.start, gaps: gaps, stops: stops, silent: silent, mayHide: !seesAll)
         if seesAll, !isOwner, !self.caller.permits(AccessQuestion(.read, .node, .all)) {
             record.Complete = false
             record.Notes.append("Proxies that don't report are hidden if the token may not read their nodes.")

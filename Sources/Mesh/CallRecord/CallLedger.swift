@@ -8,18 +8,25 @@ public struct CallLedger: Sendable {
         /// See `CallReport.proxies`.
         public var proxies: [String: Bool]
         var open: [UInt8]
+        var run: UInt64
+        /// True if it stops, and has calls that this ledger lacks.
+        var owesCalls: Bool
     }
 
     private struct Run {
         var stored: UInt64 = 0
         var held: UInt64 = 0
         var heard: UInt64
+        var hasStopped: Bool = false
     }
 
     private typealias Span = CallPages.Span
 
     /// A node reports every 10 s. After this time, it counts as silent.
     public static let patience: UInt64 = 35
+    /// How long a process is remembered after its last report. One that has stopped can only repeat that report, for some seconds.
+    static let memory: UInt64 = 2 * Span.day
+    private static let memoryOfStopped: UInt64 = 600
     private static let minutesKept: UInt64 = 15
     /// More would not fit into the head.
     private static let runsMax: Int = 10_000
@@ -27,6 +34,7 @@ public struct CallLedger: Sendable {
     private var stored: CallPages
     private let history: UInt64
     private let loaded: UInt64
+    private let hasLostCursors: Bool
     /// When the record began.
     public let began: UInt64
     private var runs: [UInt64: Run] = [:]
@@ -47,19 +55,28 @@ public struct CallLedger: Sendable {
     public init(_ stored: CallPages, history: UInt64, at now: UInt64) {
         (self.stored, self.history, self.loaded) = (stored, history, now)
         let written: UInt64 = stored.head?.written ?? 0
-        (self.began, self.minutesBegin, self.lastWrite) = (stored.head?.began ?? now, written, (written, 0))
+        let began: UInt64 = stored.head?.began ?? min(stored.pages.keys.map(\.start).min() ?? now, now)
+        (self.began, self.minutesBegin, self.lastWrite) = (began, written, (written, 0))
+        self.hasLostCursors = stored.hasLostHead
         for cursor in stored.head?.cursors ?? [] {
-            self.runs[cursor.run] = Run(stored: cursor.through, held: cursor.through, heard: cursor.heard)
-            if cursor.heard >= written.less(Self.patience) { self.awaited.insert(cursor.run) }
+            self.runs[cursor.run] = Run(
+                stored: cursor.through, held: cursor.through, heard: cursor.heard, hasStopped: cursor.hasStopped)
+            if !cursor.hasStopped, cursor.heard >= written.less(Self.patience) { self.awaited.insert(cursor.run) }
         }
-        if let head = stored.head, head.history != history { self.addGap(at: now) }
+        if stored.hasLostHead || stored.head?.history ?? history != history { self.addGap(at: now) }
     }
 
     // MARK: - Reports
 
     public mutating func take(_ report: CallReport, of node: String, at now: UInt64) -> CallReport.Receipt {
         var run: Run = self.runs[report.run] ?? Run(heard: now)
-        (run.held, run.heard) = (max(run.held, report.dropped), report.isLast ? 0 : now)
+        if self.hasLostCursors, self.runs[report.run] == nil, now <= self.loaded + 3 * Self.patience {
+            // The pages may have any of its batches.
+            run.held = report.newest
+            self.addGap(at: now)
+        }
+        if report.abandoned > run.held { self.addGap(at: now) }
+        (run.held, run.heard) = (max(run.held, report.dropped), now)
         for batch in report.batches where batch.through > run.held && batch.after <= run.held {
             // The node has joined batches of which a former leader has stored some.
             if batch.after < run.held {
@@ -70,12 +87,23 @@ public struct CallLedger: Sendable {
             run.held = batch.through
         }
         for (pair, row) in report.underWay.stuck.all { self.watch.note(row.counts, of: pair, at: node, time: now) }
+        run.hasStopped = run.hasStopped || report.isLast && run.held >= report.newest && !report.keepsBack
         self.runs[report.run] = run
         self.awaited.remove(report.run)
         self.isUrgent = self.isUrgent || report.isLast
-        self.nodes[node] =
-            report.isLast ? nil : Node(heard: now, proxies: report.proxies, open: report.underWay.open.page)
+        if let former = self.nodes.removeValue(forKey: node), former.run != report.run { self.lose(former, at: now) }
+        if !run.hasStopped {
+            self.nodes[node] = Node(
+                heard: now, proxies: report.proxies, open: report.underWay.open.page, run: report.run,
+                owesCalls: report.isLast)
+        }
         return CallReport.Receipt(stored: run.stored, held: run.held)
+    }
+
+    /// The process of a node has fallen silent without a whole last report.
+    private mutating func lose(_ node: Node, at now: UInt64) {
+        if node.owesCalls { return self.addGap(at: now) }
+        if !node.proxies.isEmpty { self.add(CallTable.Row(at: now), to: CallPair(stopOf: ""), at: now) }
     }
 
     private mutating func add(_ calls: CallTable, of node: String, sentAt clock: UInt64, _ now: UInt64) {
@@ -113,7 +141,10 @@ public struct CallLedger: Sendable {
             self.minutes[minute] = ([sum.page], CallTable())
         }
         self.minutes = self.minutes.filter { $0.key.end + Self.minutesKept * 60 > now && $0.key.start <= now }
-        self.nodes = self.nodes.filter { now.less($0.value.heard) <= Self.patience }
+        for (name, node) in self.nodes where now.less(node.heard) > Self.patience {
+            self.nodes[name] = nil
+            self.lose(node, at: now)
+        }
         self.watch.tidy(at: now)
         if !self.awaited.isEmpty, now > self.loaded + 3 * Self.patience {
             // These have ended with calls that only the former leader had.
@@ -139,12 +170,14 @@ public struct CallLedger: Sendable {
     /// It must be followed by `wrote`, before the next one.
     /// - Returns: see `CallPages.changes`. They must be applied together, and only while the head is unchanged.
     public mutating func write(at now: UInt64) -> [String: [UInt8]] {
-        // A process that has stopped sends nothing again. One that is cut off gets two days.
-        let kept: [(key: UInt64, value: Run)] = self.runs.filter { $0.value.heard + 2 * Span.day > now }
+        let kept: [(key: UInt64, value: Run)] = self.runs
+            .filter { now.less($0.value.heard) < ($0.value.hasStopped ? Self.memoryOfStopped : Self.memory) }
             .sorted { $0.value.heard > $1.value.heard }
         self.runs = Dictionary(uniqueKeysWithValues: kept.prefix(Self.runsMax).map { ($0.key, $0.value) })
         let cursors: [CallPages.Head.Cursor] = self.runs.map {
-            .init(run: $0.key, through: $0.value.held, heard: self.awaited.contains($0.key) ? now : $0.value.heard)
+            .init(
+                run: $0.key, through: $0.value.held, heard: self.awaited.contains($0.key) ? now : $0.value.heard,
+                hasStopped: $0.value.hasStopped)
         }
         let changes: [String: [UInt8]] = self.stored.changes(
             adding: self.pending, .init(began: self.began, written: now, history: self.history, cursors: cursors))

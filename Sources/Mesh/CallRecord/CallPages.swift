@@ -28,22 +28,25 @@ public struct CallPages: Sendable {
         struct Cursor: Sendable, Codable {
             var run: UInt64
             var through: UInt64
-            /// When it last reported. 0 once it has said that it stops.
+            /// When it last reported.
             var heard: UInt64
+            /// True once it has sent all its calls, and has said that it stops. It is stored as a fourth number, 1.
+            var hasStopped: Bool
 
-            init(run: UInt64, through: UInt64, heard: UInt64) {
-                (self.run, self.through, self.heard) = (run, through, heard)
+            init(run: UInt64, through: UInt64, heard: UInt64, hasStopped: Bool) {
+                (self.run, self.through, self.heard, self.hasStopped) = (run, through, heard, hasStopped)
             }
 
             init(from decoder: any Decoder) throws {
                 var list: any UnkeyedDecodingContainer = try decoder.unkeyedContainer()
                 self.init(
                     run: try list.decode(UInt64.self), through: try list.decode(UInt64.self),
-                    heard: try list.decode(UInt64.self))
+                    heard: try list.decode(UInt64.self), hasStopped: !list.isAtEnd)
             }
 
             func encode(to encoder: any Encoder) throws {
-                try [self.run, self.through, self.heard].encode(to: encoder)
+                let numbers: [UInt64] = [self.run, self.through, self.heard]
+                try (self.hasStopped ? numbers + [1] : numbers).encode(to: encoder)
             }
         }
 
@@ -59,13 +62,16 @@ public struct CallPages: Sendable {
     /// In seconds. A monthly job is still there.
     public static let retention: UInt64 = 35 * Span.day
 
-    /// Nil before the first write.
+    /// Nil before the first write, and if it is lost.
     var head: Head?
+    /// True if there is a record, and its head is missing or can't be read.
+    public let hasLostHead: Bool
     var pages: [Span: [UInt8]] = [:]
 
     /// - Parameter documents: the bodies, by name.
     public init(_ documents: [String: [UInt8]]) {
-        self.head = documents[Self.headName].flatMap { try? JSONDecoder().decode(Head.self, from: Data($0)) }
+        let head: Head? = documents[Self.headName].flatMap { try? JSONDecoder().decode(Head.self, from: Data($0)) }
+        (self.head, self.hasLostHead) = (head, head == nil && !documents.isEmpty)
         for (name, body) in documents { if let span = Span(name: name) { self.pages[span] = body } }
     }
 

@@ -26,8 +26,17 @@ public struct CallPair: Hashable, Comparable, Sendable, Codable {
     /// - Parameter service: empty for any.
     public init(gapOf service: String) { self.init(source: "", destination: service, sourcePlace: Self.unknownPlace) }
 
+    /// A gap at one end only: a proxy of the service has stopped, or has lost its agent. What it has not reported is missing unless the
+    /// proxy at the other end has. Each rollout makes these.
+    /// - Parameter service: empty for any.
+    public init(stopOf service: String) {
+        self.init(source: "", destination: service, sourcePlace: Self.unknownPlace, destinationPlace: Self.unknownPlace)
+    }
+
     public var isPlain: Bool { self.source.isEmpty && self.sourcePlace.isEmpty }
+    /// True also for a stop.
     public var isGap: Bool { self.sourcePlace == Self.unknownPlace }
+    public var isStop: Bool { self.isGap && self.destinationPlace == Self.unknownPlace }
 
     public static func place(ofPeer peer: String) -> String { Self.peerPrefix + peer }
 

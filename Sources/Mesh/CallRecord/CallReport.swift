@@ -15,6 +15,10 @@ public struct ProxyCalls: Sendable, Codable {
     /// The calls since its last report.
     public var news: CallTable = .init()
     public var underWay: CallsUnderWay = .init()
+    /// Those that the proxy stands for, in lower case. The agent adds them.
+    public var services: Set<String> = []
+
+    private enum CodingKeys: String, CodingKey { case id, news, underWay }
 
     public init() {}
 }
@@ -39,8 +43,13 @@ public struct CallReport: Sendable, Codable {
     /// Random for each process.
     var run: UInt64
     var now: UInt64
-    /// The node has dropped the calls up to this number.
+    /// The node no longer has the calls up to this number.
     var dropped: UInt64
+    /// The last batch that it had to drop before it was stored. 0 if there is none.
+    var abandoned: UInt64
+    /// The end of the node's sequence, and whether it has further calls that are in no batch yet.
+    var newest: UInt64
+    var keepsBack: Bool
     var batches: [Batch]
     public var underWay: CallsUnderWay = .init()
     /// The proxies that report, by id: true for those that also name their callers, or have none.
@@ -62,6 +71,7 @@ public struct CallOutbox: Sendable {
     private var news: CallTable = .init()
     private var kept: [Kept] = []
     private var newest: UInt64 = 0
+    private var abandoned: UInt64 = 0
     /// What the leader has. Nil after a report without a receipt.
     private var held: UInt64? = 0
     /// True if the last report has left out the news.
@@ -91,7 +101,11 @@ public struct CallOutbox: Sendable {
             (self.news, self.newest) = (CallTable(), self.newest + 1)
         }
         while self.kept.count > Self.keptMax || self.kept.reduce(0, { $0 + $1.page.count }) > Self.keptBytesMax {
-            self.kept.removeFirst()
+            self.abandoned = self.kept.removeFirst().through
+        }
+        // The leader may have stored these, and has forgotten this process since. They would count twice.
+        while let oldest = self.kept.first, now.less(oldest.sealed) >= CallLedger.memory {
+            self.abandoned = self.kept.removeFirst().through
         }
         var (batches, bytes): ([CallReport.Batch], Int) = ([], 0)
         for one in self.kept where one.through > self.held ?? .max {
@@ -99,7 +113,9 @@ public struct CallOutbox: Sendable {
             guard bytes <= CallTable.pageBytesMax, let calls = CallTable(bytes: one.page) else { break }
             batches.append(.init(after: one.after, through: one.through, calls: calls))
         }
-        return CallReport(run: self.run, now: now, dropped: self.kept.first?.after ?? self.newest, batches: batches)
+        return CallReport(
+            run: self.run, now: now, dropped: self.kept.first?.after ?? self.newest, abandoned: self.abandoned,
+            newest: self.newest, keepsBack: self.hasKeptBack, batches: batches)
     }
 
     /// - Parameter receipt: nil if none has come.
@@ -107,6 +123,7 @@ public struct CallOutbox: Sendable {
         self.held = receipt?.held
         guard let receipt else { return }
         self.kept.removeAll { $0.through <= receipt.stored }
+        if self.abandoned <= receipt.stored { self.abandoned = 0 }
         // A new leader gets the older batches of all nodes at once, so each node joins its own.
         let older: [Int] = self.kept.indices.filter {
             self.kept[$0].after >= receipt.held && self.kept[$0].sealed + 60 < now
@@ -115,7 +132,7 @@ public struct CallOutbox: Sendable {
         var sum: CallTable = .init()
         for one in self.kept[first...last] { _ = sum.add(bytes: one.page) }
         var joined: Kept = self.kept[last]
-        (joined.after, joined.page) = (self.kept[first].after, sum.page)
+        (joined.after, joined.sealed, joined.page) = (self.kept[first].after, self.kept[first].sealed, sum.page)
         self.kept.replaceSubrange(first...last, with: [joined])
     }
 }

@@ -98,18 +98,29 @@ public struct FailureWatch: Sendable {
         }
     }
 
-    private static let (pairsMax, aspectsMax): (Int, Int) = (4_096, 32)
+    public static let pairsMax: Int = 4_096
+    private static let aspectsMax: Int = 32
 
     private var streaks: [CallPair: [Aspect: Streak]] = [:]
 
     public init() {}
+
+    /// True if the failures of further pairs go unnoticed.
+    public var isFull: Bool { self.streaks.count >= Self.pairsMax }
+
+    /// True if the destination's proxies say that the intentions deny most calls of a pair.
+    public func hasDenials(of pair: CallPair) -> Bool {
+        self.streaks[pair.withoutSubset]?.contains { aspect, streak in
+            aspect.isOfDestination && aspect.isOfRefusals && streak.share(ofLast: 3) >= 0.5
+        } ?? false
+    }
 
     /// - Parameter counts: of one report of one node.
     public mutating func note(_ counts: CallCounts, of pair: CallPair, at node: String, time: UInt64) {
         let isWatched: Bool = self.streaks[pair] != nil
         let bad: UInt64 =
             counts.sentInVain | counts[.refused] | counts[.denied] | counts[.receivedErrors] | counts[.unanswered]
-        guard isWatched || bad != 0 && self.streaks.count < Self.pairsMax else { return }
+        guard isWatched || bad != 0 && !self.isFull else { return }
         let sent: [CallCause: UInt64] = Dictionary(
             uniqueKeysWithValues: CallCounts.causes.map { ($0.cause, counts[$0.counter]) })
         let parts: [(isOfDestination: Bool, isOfRefusals: Bool, failures: [CallCause: UInt64])] = [

@@ -26,15 +26,32 @@ public actor CallKeeper {
         var head: UInt64
     }
 
+    private struct Failures {
+        let relaying: LastingFailure
+        let loading: LastingFailure
+        let storing: LastingFailure
+        let journal: LastingFailure
+        let watching: LastingFailure
+
+        init(_ logger: Logger, _ now: @escaping @Sendable () -> UInt64) {
+            func failure(_ message: Logger.Message) -> LastingFailure { .init(message, logger: logger, now: now) }
+            self.relaying = failure("the leader refuses this server's requests about calls: the record lacks its calls")
+            self.loading = failure("can't load the record of calls: failing calls are not found meanwhile")
+            self.storing = failure("can't store the record of calls: the nodes keep their calls meanwhile")
+            self.journal = failure("can't read the journal: findings about failing calls lack the change before them")
+            self.watching = failure("too many pairs have failed calls: the failures of further pairs are not found")
+        }
+    }
+
     private let server: any ServerAPI
     private let clusterID: String
     private let term: @Sendable () -> UInt64?
     public nonisolated let isServer: @Sendable (_ node: String) -> Bool
     private let logger: Logger
+    private let failures: Failures
     private var ledger: CallLedger?
     private var basis: Basis?
     private var writing: Task<Void, Never>?
-    private var hasFailedToWrite: Bool = false
     private var judge: FailureJudge
     private let sums: CallSums = .init()
     /// The nodes and ids of the proxies that were silent at the last look.
@@ -46,12 +63,15 @@ public actor CallKeeper {
     /// - Parameters:
     ///   - term: nil unless this server leads.
     ///   - fallback: applies between services if no intention matches.
+    ///   - steadyTime: in seconds. It decides when a failure has lasted long enough for a warning.
     public init(
         _ server: any ServerAPI, clusterID: String, fallback: Intention.Action,
-        term: @escaping @Sendable () -> UInt64?, isServer: @escaping @Sendable (String) -> Bool, logger: Logger
+        term: @escaping @Sendable () -> UInt64?, isServer: @escaping @Sendable (String) -> Bool, logger: Logger,
+        steadyTime: @escaping @Sendable () -> UInt64 = { SystemClock.now().rawValue / 1_000_000_000 }
     ) {
         (self.server, self.clusterID, self.term, self.isServer) = (server, clusterID, term, isServer)
         (self.judge, self.logger) = (FailureJudge(fallback: fallback), logger)
+        self.failures = Failures(logger, steadyTime)
     }
 
     // MARK: - On any server
@@ -98,16 +118,26 @@ public actor CallKeeper {
         let address: String = await self.server.leaderAddress()
         let query: String = if case .summary = request { "?summary" } else { "" }
         let http: PeerHTTPRequest = .init("POST", "\(NodePath.calls)\(query)", body: MeshWire.encode(request))
-        guard !address.isEmpty, let answer = await self.server.ask(http, ofServerAt: address, timeout: Self.timeout),
-            answer.status == 200
+        guard !address.isEmpty, let answer = await self.server.ask(http, ofServerAt: address, timeout: Self.timeout)
         else { return nil }
-        return MeshWire.decode(Answer.self, answer.body)
+        self.failures.relaying.note(answer)
+        return answer.status == 200 ? MeshWire.decode(Answer.self, answer.body) : nil
     }
 
     // MARK: - On the leader
 
     /// Empty unless this server leads.
     public var failing: [FailingCalls] { self.term() == nil ? [] : self.judge.failing }
+
+    /// How many proxies run and don't report. 0 unless this server leads.
+    public var silentCount: Int {
+        guard self.term() != nil, let registry = self.server.currentView?.registry else { return 0 }
+        // A proxy that has just started was not silent at the last look. There are no looks until the first proxy reports.
+        let hasNoRecord: Bool = self.ledger == nil && registry.callsHead == 0
+        return registry.silentProxies(reports: self.ledger?.nodes ?? [:]).count { one in
+            (one.reason == .agent || one.reason == .proxy) && (hasNoRecord || self.silent.contains([one.node, one.id]))
+        }
+    }
 
     /// One series for each pair that fails.
     public var metrics: [Metric] {
@@ -127,16 +157,29 @@ public actor CallKeeper {
     public func run() async {
         for round in UInt64.zero... {
             do { try await Task.sleep(for: .seconds(5)) } catch { return }
-            guard self.ledger != nil || self.server.currentView?.reading({ $0.callsHead }) ?? 0 != 0,
-                await self.load(), let registry = self.server.currentView?.registry
-            else { continue }
-            self.ledger?.tidy(at: Self.now)
-            if round.isMultiple(of: 12) { self.noteSilence(in: registry) }
-            if let ledger = self.ledger {
-                self.judge = await self.judge.updated(by: ledger, registry, self.server, at: Self.now)
-            }
-            if self.ledger?.isDue(at: Self.now) == true { await self.write() }
+            await self.review(looksForSilence: round.isMultiple(of: 12))
         }
+    }
+
+    /// One round of `run`: finds the failing calls, and writes the record if that is due.
+    public func review(looksForSilence: Bool) async {
+        guard self.ledger != nil || self.server.currentView?.reading({ $0.callsHead }) ?? 0 != 0,
+            await self.load(), let registry = self.server.currentView?.registry
+        else { return }
+        if self.ledger?.watch.isFull == true {
+            self.failures.watching.note("at most \(FailureWatch.pairsMax) are watched", isCertain: true)
+        }
+        self.ledger?.tidy(at: Self.now)
+        if looksForSilence { self.noteSilence(in: registry) }
+        if let ledger = self.ledger {
+            self.judge = await self.judge.updated(by: ledger, registry, self.server, at: Self.now)
+            switch self.judge.journal {
+            case .success?: self.failures.journal.end()
+            case .failure(let error)?: self.failures.journal.note("\(error)")
+            case nil: break
+            }
+        }
+        if self.ledger?.isDue(at: Self.now) == true { await self.write() }
     }
 
     /// Writes what is only in memory, if this server leads.
@@ -187,20 +230,32 @@ public actor CallKeeper {
     /// - Returns: true if this server leads, and has a valid ledger.
     private func load() async -> Bool {
         if self.isLoaded { return true }
-        guard let term = self.term(), let view = try? await self.server.view(.default, timeout: Self.timeout),
-            self.term() == term
-        else {
-            if self.term() == nil { self.reset(to: nil) }
-            return false
+        if let term = self.term() {
+            do throws(ClusterError) {
+                let registry: Registry = try await self.server.view(.default, timeout: Self.timeout).registry
+                if self.term() == term {
+                    if !self.isLoaded { self.reset(to: registry) }
+                    return self.ledger != nil
+                }
+            } catch {
+                if self.term() == term { self.failures.loading.note("\(error)") }
+            }
         }
-        if !self.isLoaded { self.reset(to: view.registry) }
-        return self.ledger != nil
+        if self.term() == nil { self.reset(to: nil) }
+        return false
     }
 
     private func reset(to registry: Registry?) {
         self.basis = registry.flatMap { self.basis(of: $0) }
         self.ledger = self.basis == nil ? nil : registry.map { self.newLedger($0) }
         (self.judge, self.silent) = (FailureJudge(fallback: self.judge.fallback), [])
+        for one in [self.failures.loading, self.failures.storing, self.failures.journal, self.failures.watching] {
+            one.end()
+        }
+        if self.ledger != nil, registry?.callPages.hasLostHead == true {
+            self.logger.warning(
+                "can't read the head of the record of calls: the calls that were not stored are missing")
+        }
     }
 
     private nonisolated func newLedger(_ registry: Registry) -> CallLedger {
@@ -218,13 +273,21 @@ public actor CallKeeper {
             guard self.basis == basis else { return }
             // If a write arrives after all, the head differs, and a new ledger begins.
             self.ledger?.wrote(after?.callPages)
-            if let after { self.basis?.head = after.callsHead }
+            guard let after else { return }
+            self.basis?.head = after.callsHead
+            // The state machine leaves out a page that it refuses, and still takes the head.
+            if let lost = changes.keys.first(where: { after.callsDocument($0) != changes[$0] }) {
+                self.failures.storing.note("the page \(lost) was left out, and its calls are lost", isCertain: true)
+                self.ledger?.addGap(at: Self.now)
+            } else {
+                self.failures.storing.end()
+            }
         }
         self.writing = task
         await task.value
     }
 
-    /// - Returns: a state with the changes. Nil if they are not known to be stored.
+    /// - Returns: a state with the new head. Nil if that is not known to be stored.
     private func store(_ changes: [String: [UInt8]], ifHeadIs index: UInt64) async -> Registry? {
         var head: Document = .init(kind: Registry.callsKind, name: CallPages.headName, body: [])
         head.modifyIndex = index
@@ -236,18 +299,19 @@ public actor CallKeeper {
         var command: LogCommand = DocumentStore.sharing(commands, ifUnchanged: [head])
         command.copy.isShared = false
         do throws(ClusterError) {
-            _ = try await self.server.propose(command, identity: self.server.identity.nodeName, timeout: Self.timeout)
+            let result: LogResult = try await self.server.propose(
+                command, identity: self.server.identity.nodeName, timeout: Self.timeout)
             let registry: Registry = try await self.server.view(.default, timeout: Self.timeout).registry
-            self.hasFailedToWrite = false
-            let stored: Document? = registry.document(Registry.callsKind, namedExactly: CallPages.headName).value
-            return stored?.body == changes[CallPages.headName] ? registry : nil
+            if registry.callsDocument(CallPages.headName) == changes[CallPages.headName] { return registry }
+            // Another head comes from a restore, or from an earlier write that has arrived after all.
+            if registry.callsHead == index {
+                var reason: String = "the state machine has not taken the write"
+                if case .failure(let failure)? = result.kind { reason += ": \(failure.text)" }
+                self.failures.storing.note(reason, isCertain: true)
+            }
         } catch {
-            self.logger.log(
-                level: self.hasFailedToWrite || self.term() == nil ? .debug : .warning,
-                "can't store the record of calls: the nodes keep their calls meanwhile",
-                metadata: ["reason": "\(error)"])
-            self.hasFailedToWrite = true
-            return nil
+            if self.term() != nil { self.failures.storing.note("\(error)") }
         }
+        return nil
     }
 }

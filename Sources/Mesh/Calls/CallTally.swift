@@ -16,6 +16,7 @@ public final class CallTally: Sendable {
     private struct Proxy {
         var underWay: CallsUnderWay
         var namesCallers: Bool
+        var services: Set<String>
         /// Nil while its stream is open.
         var expires: UInt64?
     }
@@ -28,6 +29,17 @@ public final class CallTally: Sendable {
         var hasFailures: Bool = false
         /// The ids of the last reports of built-in proxies.
         var taken: RecentTable<UInt64, Bool> = RecentTable(limit: 8_192)
+
+        /// The proxy may have calls that it will never report.
+        mutating func noteStop(of proxy: Proxy, at now: UInt64) {
+            var stops: CallTable = .init()
+            for service in proxy.services { stops.add(CallCounts(), to: CallPair(stopOf: service), at: now) }
+            self.outbox.add(stops)
+        }
+
+        mutating func remove(_ id: String, at now: UInt64) {
+            if let proxy = self.proxies.removeValue(forKey: id) { self.noteStop(of: proxy, at: now) }
+        }
     }
 
     /// A series ends after this time without a call, in seconds.
@@ -76,12 +88,13 @@ public final class CallTally: Sendable {
             }
             guard let proxy else { return }
             state.proxies[proxy] = Proxy(
-                underWay: calls.underWay, namesCallers: namesCallers, expires: isStreamed ? nil : now + 30)
+                underWay: calls.underWay, namesCallers: namesCallers, services: calls.services,
+                expires: isStreamed ? nil : now + 30)
         }
     }
 
     /// The stream of a proxy's reports has ended.
-    public func end(_ proxy: String) { self.state.withLock { $0.proxies[proxy] = nil } }
+    public func end(_ proxy: String) { self.state.withLock { $0.remove(proxy, at: self.now()) } }
 
     /// False after `end`, which may belong to an earlier stream.
     public func hears(_ proxy: String) -> Bool { self.state.withLock { $0.proxies[proxy] != nil } }
@@ -93,6 +106,12 @@ public final class CallTally: Sendable {
 
     /// Sends the news, and what the leader lacks of earlier reports.
     public func report(isLast: Bool = false, by send: (CallReport) async -> CallReport.Receipt?) async {
+        if isLast {
+            // They may run on without an agent.
+            self.state.withLock { state in
+                for proxy in state.proxies.values { state.noteStop(of: proxy, at: self.now()) }
+            }
+        }
         for round in 0..<16 {
             guard var report = self.nextReport(isFirst: round == 0) else { return }
             report.isLast = isLast
@@ -109,7 +128,7 @@ public final class CallTally: Sendable {
     private func nextReport(isFirst: Bool) -> CallReport? {
         let now: UInt64 = self.now()
         return self.state.withLock { state in
-            state.proxies = state.proxies.filter { $0.value.expires ?? .max > now }
+            for (id, proxy) in state.proxies where proxy.expires ?? .max <= now { state.remove(id, at: now) }
             for (pair, series) in state.series {
                 let isRunning: Bool = series.proxy.map { state.proxies[$0] != nil } ?? false
                 if now >= series.lastCall + (isRunning ? Self.longestPause : Self.grace) { state.series[pair] = nil }

@@ -9,14 +9,16 @@ struct FailureJudge: Sendable {
     private struct Verdict {
         var since: UInt64
         var cause: CallCause
-        var judged: UInt64
+        var expires: UInt64
         var isNews: Bool = true
         var change: FailingCalls.Change?
     }
 
     let fallback: Intention.Action
     private(set) var failing: [FailingCalls] = []
-    /// A verdict reads the whole record and the journal, so it is kept for ten minutes.
+    /// How the journal has responded in the last update. Nil if it was not asked.
+    private(set) var journal: Result<Void, ClusterError>?
+    /// A verdict reads the whole record and the journal, so it is kept for ten minutes. Without the journal, it is kept for 30 s.
     private var verdicts: [CallPair: Verdict] = [:]
     /// When the intentions were last seen to deny a pair whose calls are refused.
     private var lastDeny: [CallPair: UInt64] = [:]
@@ -29,9 +31,13 @@ struct FailureJudge: Sendable {
     func updated(by ledger: CallLedger, _ registry: Registry, _ server: any ServerAPI, at now: UInt64) async -> Self {
         var next: FailureJudge = .init(fallback: self.fallback)
         var found: [FailingCalls] = []
-        for var one in ledger.watch.failing {
+        let all: [FailingCalls] = ledger.watch.failing
+        let silent: Set<String> =
+            all.contains { $0.cause == .refused }
+            ? Set(registry.silentProxies(reports: ledger.nodes).flatMap(\.services)) : []
+        for var one in all {
             if one.cause == .refused {
-                let isDenied: Bool = self.mayDeny(one.pair, registry)
+                let isDenied: Bool = self.isDenied(one.pair, registry, ledger.watch, silent: silent)
                 next.lastDeny[one.pair] = isDenied ? now : self.lastDeny[one.pair]
                 if isDenied { one.cause = .denied }
                 // These refusals came from a deny that is lifted. The report of the last one takes a while.
@@ -42,7 +48,7 @@ struct FailureJudge: Sendable {
         var new: [FailingCalls] = []
         for one in found {
             if let known = self.verdicts[one.pair], (known.since, known.cause) == (one.since, one.cause),
-                now < known.judged + 600
+                now < known.expires
             {
                 next.verdicts[one.pair] = known
             } else {
@@ -53,10 +59,19 @@ struct FailureJudge: Sendable {
         let admitted: Set<CallPair> = refused.isEmpty ? [] : ledger.formerlyAdmitted(of: refused, at: now)
         var query: JournalQuery = .init()
         query.kinds = [.intention, .config]
-        // Without the journal, the finding only lacks its change.
-        let rows: [JournalRow] = new.isEmpty ? [] : (try? await server.journal(query)) ?? []
+        var (rows, expires): ([JournalRow], UInt64) = ([], now + 600)
+        if !new.isEmpty {
+            do throws(ClusterError) {
+                rows = try await server.journal(query)
+                next.journal = .success(())
+            } catch {
+                // The finding only lacks its change.
+                next.journal = .failure(error)
+                expires = now + 30
+            }
+        }
         for one in new {
-            var verdict: Verdict = .init(since: one.since, cause: one.cause, judged: now)
+            var verdict: Verdict = .init(since: one.since, cause: one.cause, expires: expires)
             verdict.isNews = one.cause != .denied || admitted.contains(one.pair.withoutSubset)
             verdict.change = rows.first { Self.isCause($0, of: one) }.map(Self.change)
             next.verdicts[one.pair] = verdict
@@ -70,10 +85,18 @@ struct FailureJudge: Sendable {
         return next
     }
 
-    /// A peer's intentions are unknown.
-    private func mayDeny(_ pair: CallPair, _ registry: Registry) -> Bool {
+    /// True if the refusals of a pair come from the intentions, or if nobody can tell.
+    /// - Parameter silent: the services of which some proxy names no callers.
+    private func isDenied(_ pair: CallPair, _ registry: Registry, _ watch: FailureWatch, silent: Set<String>) -> Bool {
+        // A peer's intentions are unknown.
         guard CallPair.peer(at: pair.destinationPlace) == nil else { return true }
-        return registry.rules(for: pair, fallback: self.fallback).admission(of: pair.source) != .everything
+        switch registry.rules(for: pair, fallback: self.fallback).admission(of: pair.source) {
+        case .everything: return false
+        case .nothing: return true
+        case .requests:
+            // Only the destination's proxy can tell the 403 of a permission from the service's own.
+            return watch.hasDenials(of: pair) || !pair.destinationPlace.isEmpty || silent.contains(pair.destination)
+        }
     }
 
     private static func isCause(_ row: JournalRow, of failure: FailingCalls) -> Bool {

@@ -8,6 +8,11 @@ extension Registry {
         CallPages(Dictionary(self.documents(Registry.callsKind).value.map { ($0.name, $0.body) }) { first, _ in first })
     }
 
+    /// Empty if there is none.
+    func callsDocument(_ name: String) -> [UInt8] {
+        self.document(Registry.callsKind, namedExactly: name).value?.body ?? []
+    }
+
     /// The index of the record's last write. 0 if there is no record.
     var callsHead: UInt64 {
         self.document(Registry.callsKind, namedExactly: CallPages.headName).value?.modifyIndex ?? 0

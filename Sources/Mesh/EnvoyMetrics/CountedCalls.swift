@@ -67,9 +67,10 @@ public struct CountedCalls: Sendable {
     /// - Parameter isFirst: true for the first report of a stream.
     public init(_ report: MetricsMessage, isFirst: Bool, by proxy: CountingProxy) {
         self.namesCallers = report.runsWasm || proxy.destinations.isEmpty
+        self.calls.services = proxy.destinations.union([proxy.service])
         // Envoy reports every 5 s, and does not repeat what nobody has received.
         if isFirst, report.uptime > 12 {
-            for service in proxy.destinations.union([proxy.service]) { self.calls.news.addGap(of: service, at: 0) }
+            for service in self.calls.services { self.calls.news.addGap(of: service, at: 0) }
         }
         if let count = report.plainConnections {
             self.calls.news.add(CallCounts([.connections: count]), to: CallPair(plainTo: proxy.service), at: 0)

@@ -13,7 +13,12 @@ final class CallCounter: Sendable {
         var open: [CallPair: CallCounts] = [:]
         /// The agent may have taken it.
         var unanswered: ProxyCalls?
+        /// True from a refusal until the agent takes a report.
+        var hasWarned: Bool = false
     }
+
+    /// The statuses that a repetition won't change.
+    private static let refusals: Range<Int> = 400..<429
 
     private let service: String
     private let state: Mutex<State> = Mutex(State())
@@ -90,10 +95,20 @@ final class CallCounter: Sendable {
                 query: proxyID == nil ? [] : [("proxy-id", proxyID)], body: Array(try JSONEncoder().encode(calls)),
                 timeout: .seconds(2))
             status = Int(reply.status)
+            self.warn(ifRefused: reply, logger)
         } catch {
             logger.debug("could not report the calls to the agent", metadata: ["reason": "\(error)"])
         }
         if status != 200, calls.id != 0 { self.state.withLock { $0.unanswered = calls } }
-        return !(400..<429).contains(status ?? 0)
+        return !Self.refusals.contains(status ?? 0)
+    }
+
+    private func warn(ifRefused reply: AgentReply, _ logger: Logger) {
+        if reply.status == 200 { self.state.withLock { $0.hasWarned = false } }
+        guard Self.refusals.contains(reply.status), !self.state.withLock({ exchange(&$0.hasWarned, with: true) })
+        else { return }
+        logger.warning(
+            "the agent refuses this proxy's reports: the record of calls lacks them",
+            metadata: ["reason": "status \(reply.status): \(reply.text.prefix(200))"])
     }
 }

@@ -156,13 +156,19 @@ extension APIClient {
         return (lines + more + calls.doubts.map { "this may stop callers that are not known: \($0)" }).map(\.printable)
     }
 
-    /// The pairs whose calls keep failing. Empty for Consul, and without a leader.
-    func failingCalls(from source: String? = nil, to destination: String? = nil) async -> [FailingRow] {
+    /// The pairs whose calls keep failing. Empty for Consul, which lacks the route. Nil if no leader has responded.
+    func failingCalls(from source: String? = nil, to destination: String? = nil) async -> [FailingRow]? {
         let query: [(String, String?)] = [("source", source), ("destination", destination)].filter { $0.1 != nil }
         let reply: AgentReply? = try? await self.send(
             .GET, "/v1/connect/calls", query: query + [("failing", nil)], timeout: .seconds(1))
-        return reply.flatMap { try? $0.decoded(CallList.self).Failing } ?? []
+        if let reply, (400..<429).contains(reply.status) { return [] }
+        guard let list = try? reply?.decoded(CallList.self), list.Record.Current else { return nil }
+        return list.Failing
     }
+}
+
+extension FailingRow {
+    static let unknown: String = "it is unknown whether real calls fail, because the leader has not responded"
 }
 
 extension CallRow {

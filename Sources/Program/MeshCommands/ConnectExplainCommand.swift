@@ -86,7 +86,9 @@ struct ConnectExplain: AsyncParsableCommand {
         if doubts.isEmpty, !fails { notes += Self.notes(on: branches) }
         // A deny is in the report already, and may concern other requests.
         let reached: [ConnectionReport.Target] = used.flatMap(\.Targets)
-        let failing: [String] = await agent.client.failingCalls(from: origin.name).filter { one in
+        let known: [FailingRow]? = await agent.client.failingCalls(from: origin.name)
+        if known == nil { notes.append(FailingRow.unknown) }
+        let failing: [String] = (known ?? []).filter { one in
             one.Cause != .denied && one.SourcePeer == origin.peer
                 && reached.contains {
                     $0.Service.asciiLowercased == one.Destination

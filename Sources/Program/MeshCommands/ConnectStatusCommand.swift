@@ -28,7 +28,9 @@ struct ConnectStatus: AsyncParsableCommand {
             .decoded([String: [String]?].self)
         }
         Self.show(proxies, services: Set(services?.keys.map(\.asciiLowercased) ?? []))
-        let failing: [FailingRow] = await client.failingCalls()
+        let known: [FailingRow]? = await client.failingCalls()
+        if known == nil { Output.line("Note: \(FailingRow.unknown)") }
+        let failing: [FailingRow] = known ?? []
         for one in failing.prefix(20) { Output.line("Failing now: \(one.sentence.printable)") }
         if failing.count > 20 { Output.line("So are \(failing.count - 20) more pairs. serai connect calls lists all.") }
         await client.warnOfOutdatedProxies(of: "*", isAfterWrite: false)

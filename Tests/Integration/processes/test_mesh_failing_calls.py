@@ -46,6 +46,16 @@ def deny(mesh, one):
     mesh.deny("web", one.name)
 
 
+def permit(mesh, one, prefix):
+    source = {"Name": "web", "Permissions": [{"Action": "allow", "HTTP": {"PathPrefix": prefix}}]}
+    mesh.write({"Kind": "service-intentions", "Name": one.name, "Sources": [source]})
+
+
+def forbid_what_is_permitted(mesh, one):
+    permit(mesh, one, "/")
+    answer(403)(mesh, one)
+
+
 def withdraw(_, one):
     one.node.put(f"/v1/agent/service/maintenance/{one.id}?enable=true")
 
@@ -84,6 +94,7 @@ class Outage:
 OUTAGES = {
     "denied": Outage("http", deny, "denied", "the intention web => denied was changed"),
     "denied-tcp": Outage("tcp", deny, "denied", "the intention web => denied-tcp was changed"),
+    "denied-path": Outage("http", lambda mesh, one: permit(mesh, one, "/other"), "denied"),
     "withdrawn": Outage("http", withdraw, "no-instance"),
     "withdrawn-tcp": Outage("tcp", withdraw, "no-instance"),
     "walled": Outage("http", firewall, "unreachable", patience=2),
@@ -95,6 +106,7 @@ OUTAGES = {
     "dead-tcp": Outage("tcp", kill_program, "unreachable"),
     "hung": Outage("http", hang, "timeout", patience=1),
     "forbidding": Outage("http", answer(403), "refused"),
+    "forbidding-path": Outage("http", forbid_what_is_permitted, "refused"),
     "mistaken": Outage("tcp", mistake_address, "certificate"),
     "crowded": Outage("http", hang, "limit", source="edge", patience=3),
 }
@@ -198,11 +210,11 @@ def test_each_outage_is_found_within_a_minute_with_its_cause(cluster, scene, fol
 
 def test_the_command_of_the_finding_brings_denied_calls_back(cluster, scene):
     node = cluster.agent()
-    for _ in range(2):
+    for _ in range(3):
         finding = doctor.finds(node, "calls-denied")
         advice.follow(cluster, node, finding, token=cluster.operator, typed="yes\n")
         eventually(lambda f=finding: f["Command"] not in str(doctor.ask(node)), what="the finding ends", pause=1)
-    eventually(lambda: scene.web.call("denied").ok and scene.web.call("denied-tcp").ok)
+    eventually(lambda: all(scene.web.call(name).ok for name in ("denied", "denied-tcp", "denied-path")))
 
 
 def test_the_command_of_the_finding_takes_a_canary_back(cluster, scene):

@@ -112,6 +112,87 @@ struct CallLedgerTests {
         }
     }
 
+    @Test func aLastReportThatIsRepeatedAfterAWriteCountsOnce() {
+        for changesLeader in [false, true] {
+            var (cluster, outbox) = (Cluster(), CallOutbox(run: 1))
+            outbox.add(table(self.pair, [.requests: 1], at: cluster.now))
+            var report = outbox.report(at: cluster.now)
+            report.isLast = true
+            _ = cluster.ledger.take(report, of: "n", at: cluster.now)
+            cluster.tick()
+            if changesLeader { cluster.electLeader() }
+            _ = cluster.ledger.take(report, of: "n", at: cluster.now)
+            cluster.now += 120
+            cluster.tick()
+            #expect(cluster.calls().all.map(\.row.counts.calls) == [1])
+        }
+    }
+
+    @Test func aNodeThatReturnsWhenTheLeaderHasForgottenItCountsOnce() {
+        var (cluster, outbox, other) = (Cluster(), CallOutbox(run: 1), CallOutbox(run: 2))
+        cluster.call(self.pair, [.requests: 1], from: &outbox)
+        cluster.now += 3 * day
+        cluster.call(CallPair(source: "job", destination: "db"), [.requests: 1], from: &other)
+        for _ in 0..<3 { cluster.hear(&outbox) }
+        #expect(cluster.calls()[self.pair]?.counts.calls == 1)
+    }
+
+    @Test func aHeadThatCanNotBeReadLeavesAGapAndCountsNothingTwice() {
+        var (cluster, outbox) = (Cluster(), CallOutbox(run: 1))
+        let start = cluster.now
+        cluster.call(self.pair, [.requests: 1], from: &outbox)
+        cluster.documents[CallPages.headName] = Array("{".utf8)
+        cluster.now += 10
+        cluster.electLeader()
+        for _ in 0..<3 { cluster.hear(&outbox) }
+        cluster.call(self.pair, [.requests: 10], from: &outbox)
+        cluster.electLeader()
+        #expect(cluster.calls()[self.pair]?.counts.calls == 11)
+        #expect(cluster.calls()[CallPair(gapOf: "")] != nil && cluster.ledger.began <= start)
+    }
+
+    /// Backups have these bytes.
+    @Test func aStoredHeadIsRead() {
+        let head = #"{"began":100,"written":200,"history":1,"cursors":[[7,3,200],[8,1,190,1]]}"#
+        #expect(CallLedger(CallPages([CallPages.headName: Array(head.utf8)]), history: 1, at: 300).began == 100)
+    }
+
+    @Test func aFullOutboxLeavesAGapOnlyIfTheLeaderLacksWhatItHasDropped() {
+        var (cluster, outbox) = (Cluster(), CallOutbox(run: 1))
+        for _ in 0..<1_010 {
+            outbox.add(table(self.pair, [.requests: 1], at: cluster.now))
+            cluster.hear(&outbox)
+        }
+        #expect(cluster.calls().all.map(\.row.counts.calls) == [1_010])
+        cluster.electLeader()
+        for _ in 0..<2 { cluster.hear(&outbox) }
+        #expect(cluster.calls()[self.pair]?.counts.calls == 1_000 && cluster.calls()[CallPair(gapOf: "")] != nil)
+    }
+
+    @Test func aNodeThatStopsBeforeItHasSentAllLeavesAGap() {
+        var (cluster, outbox) = (Cluster(), CallOutbox(run: 1))
+        outbox.add(table(self.pair, [.requests: 1], at: cluster.now))
+        cluster.hear(&outbox, arrives: false)
+        var report = outbox.report(at: cluster.now)
+        report.isLast = true
+        _ = cluster.ledger.take(report, of: "n", at: cluster.now)
+        cluster.now += 60
+        cluster.tick()
+        #expect(cluster.calls().all.map(\.pair) == [CallPair(gapOf: "")])
+    }
+
+    @Test func theProxiesOfANodeThatFallsSilentOrRestartsCountAsStopped() {
+        for restarts in [false, true] {
+            var (cluster, outbox, next) = (Cluster(), CallOutbox(run: 1), CallOutbox(run: 2))
+            var report = outbox.report(at: cluster.now)
+            report.proxies = ["web-proxy": true]
+            _ = cluster.ledger.take(report, of: "n", at: cluster.now)
+            if restarts { cluster.hear(&next) } else { cluster.now += 60 }
+            cluster.tick()
+            #expect(cluster.calls().all.map(\.pair) == [CallPair(stopOf: "")])
+        }
+    }
+
     @Test func aDeniedPoolIsNewsAndADeniedStrangerIsNot() {
         var (cluster, outbox) = (Cluster(), CallOutbox(run: 1))
         let stranger = CallPair(source: "stranger", destination: "db")

@@ -31,6 +31,24 @@ struct CallTallyTests {
         }
     }
 
+    @Test func aProxyThatEndsFallsSilentOrOutlastsItsAgentIsNotedAsStopped() async {
+        let clock = Clock()
+        let tally = CallTally { clock.seconds.load(ordering: .relaxed) }
+        var ledger = CallLedger(CallPages([:]), history: 1, at: 5_000)
+        for name in ["ended", "silent", "left"] {
+            var calls = ProxyCalls()
+            calls.services = [name]
+            tally.add(calls, by: name, isStreamed: name != "silent")
+        }
+        tally.end("ended")
+        clock.seconds.store(1_030, ordering: .relaxed)
+        for (isLast, names) in [(false, ["ended", "silent"]), (true, ["ended", "left", "silent"])] {
+            await tally.report(isLast: isLast) { ledger.take($0, of: "n", at: 5_000) }
+            let pairs = ledger.calls(since: 0, at: 5_000).calls.all.map(\.pair).sorted()
+            #expect(pairs == names.map { CallPair(stopOf: $0) })
+        }
+    }
+
     @Test func aRepeatedReportCountsOnceAndAStopAfterAnOutageLosesNothing() async {
         let tally = CallTally()
         var ledger = CallLedger(CallPages([:]), history: 1, at: 5_000)

@@ -126,6 +126,18 @@ func chain(
         try await place.end()
     }
 
+    @Test func refusedReportsOfCallsAreOneWarning() async throws {
+        let place = try await Chained(["api"])
+        place.mesh.refuseCalls()
+        place.mesh.tellChain("api", chain([("api", "")]))
+        await place.begin()
+        #expect(try await place.reached() == "api")
+        let warning = "the agent refuses this proxy's reports: the record of calls lacks them"
+        #expect(await eventually { place.notes.all.contains(warning) })
+        try await place.end()
+        #expect(place.notes.all.count { $0 == warning } == 1)
+    }
+
     @Test func aTargetInAnotherDatacenterNeedsACertificateFromThere() async throws {
         let place = try await Chained(["far"])
         place.mesh.tellChain("api", chain([("far", "")]))

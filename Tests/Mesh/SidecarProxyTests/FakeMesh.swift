@@ -20,6 +20,7 @@ final class FakeMesh: AgentAPI {
         var answers: [String: Answer] = [:]
         var held: Set<String> = []
         var isAway = false
+        var refusesCalls = false
     }
 
     private let state: Mutex<State>
@@ -36,6 +37,8 @@ final class FakeMesh: AgentAPI {
 
     var trustDomain: String { self.state.withLock { $0.authority.state.trustDomain } }
     func setAway(_ isAway: Bool) { self.state.withLock { $0.isAway = isAway } }
+
+    func refuseCalls() { self.state.withLock { $0.refusesCalls = true } }
 
     func tell(_ path: String, _ body: String) {
         self.state.withLock { state in
@@ -132,7 +135,10 @@ final class FakeMesh: AgentAPI {
     ) async throws -> AgentReply {
         #expect(method == (body == nil ? .GET : .POST))
         // test_mesh_traffic.py compares the counts with real calls.
-        if path.hasPrefix("/v1/agent/connect/calls/") { throw Away() }
+        if path.hasPrefix("/v1/agent/connect/calls/") {
+            guard self.state.withLock({ $0.refusesCalls }) else { throw Away() }
+            return AgentReply(status: 403, body: Array("Permission denied".utf8))
+        }
         if let body { #expect(String(decoding: body, as: UTF8.self) == #"{"OverrideProtocol":"tcp"}"#) }
         let path = Self.key(method == .POST ? "POST \(path)" : path, query.first { $0.0 == "filter" }?.1 ?? "")
         let known = query.first { $0.0 == "index" }.flatMap { UInt64($0.1 ?? "") }

@@ -48,6 +48,7 @@ struct AgentDoctor: Sendable {
                 },
                 { _ in migration?.remarks ?? Remarks() },
                 { _ in backups?.status.remarks ?? Remarks() },
+                { _ in Self.remarks(onSilentProxies: await mesh.calls?.silentCount ?? 0) },
                 {
                     Remarks(
                         findings: $0.flatMap { (callers as? ServerCallers)?.crowdedMethods(in: $0) }?.map(\.finding)
@@ -76,6 +77,13 @@ struct AgentDoctor: Sendable {
                 Trouble(.plainConnections, name, "\(name) had some in the last 5 minutes\(own)", services: [name]))
         }
         return troubles
+    }
+
+    /// It has no names, because the token may lack the right to read them.
+    private static func remarks(onSilentProxies count: Int) -> Remarks {
+        guard count > 0 else { return Remarks() }
+        let who: String = count == 1 ? "One proxy does not report its" : "\(count) proxies don't report their"
+        return Remarks(news: ["\(who) calls, so failures may go unnoticed: see serai connect calls."])
     }
 
     private static func rollback(seenBy role: NodeRole) -> [Trouble] {

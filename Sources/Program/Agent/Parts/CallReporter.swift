@@ -5,6 +5,7 @@ import Certificates
 import ClusterAPI
 import FoundationEssentials
 import LocalAgent
+import Logging
 import Protocol
 import Server
 import Units
@@ -15,9 +16,14 @@ final class CallReporter: NodePart {
     /// Nil on a client agent.
     let keeper: CallKeeper?
     private let role: NodeRole
+    private let refusals: LastingFailure
     private let task: BackgroundTask = .init()
 
-    init(_ node: NodeContext, keeper: CallKeeper?) { (self.role, self.keeper) = (node.role, keeper) }
+    init(_ node: NodeContext, keeper: CallKeeper?) {
+        (self.role, self.keeper) = (node.role, keeper)
+        self.refusals = LastingFailure(
+            "the servers refuse this agent's reports: the record of calls lacks its proxies", logger: node.logger)
+    }
 
     func start() {
         self.task.start {
@@ -44,8 +50,8 @@ final class CallReporter: NodePart {
         }
         let request: PeerHTTPRequest = .init("PUT", NodePath.calls.description, body: MeshWire.encode(report))
         // The tally keeps what has no receipt, and the record names this node's proxies meanwhile.
-        guard !link.isAway, let answer = try? await link.forward(request, timeout: .seconds(3)), answer.status == 200
-        else { return nil }
-        return MeshWire.decode(CallReport.Receipt.self, answer.body)
+        guard !link.isAway, let answer = try? await link.forward(request, timeout: .seconds(3)) else { return nil }
+        self.refusals.note(answer)
+        return answer.status == 200 ? MeshWire.decode(CallReport.Receipt.self, answer.body) : nil
     }
 }
