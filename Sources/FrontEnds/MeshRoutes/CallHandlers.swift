@@ -79,7 +79,7 @@ public struct CallHandlers: Sendable {
             request.caller.permits(.read(.service, $0)) && registry.instances(ofService: $0).value.isEmpty
                 && registry.meshEndpoints(of: $0).value.isEmpty
         }
-        (list.Pairs, list.Failing, list.Restricted) = (plan.changed(list.Pairs), [], plan.restricted)
+        (list.Pairs, list.Failing, list.Restricted) = (try plan.changed(list.Pairs), [], try plan.restricted())
         return .json(request, encoding: list)
     }
 

@@ -14,7 +14,7 @@ struct CallPlan {
     private let fallback: Intention.Action
     /// The entries after the change, by the names of their documents. Nil deletes one.
     private var changes: [String: ConfigEntry?] = [:]
-    /// The services that the change adds to the intentions or removes from them, in lower case.
+    /// The names that may be misspelt, in lower case: each destination, the sources of single intentions, and new sources of entries.
     private(set) var names: Set<String> = []
 
     private static let changesMax: Int = 10_000
@@ -29,6 +29,7 @@ struct CallPlan {
         } catch {
             throw APIError(400, "Request decode failed: \(error)")
         }
+        try Self.demandOnly(["Entries", "DeletedEntries", "Intentions"], in: body, of: "a plan")
         func list(_ name: String) throws(APIError) -> [HCLValue] {
             guard let value = body[name] else { return [] }
             guard case .list(let values) = value.content, values.count <= Self.changesMax else {
@@ -52,17 +53,29 @@ struct CallPlan {
         self.names.remove(Intention.anyone)
     }
 
+    /// A field that is left out changes the meaning, so a misspelt one must not be skipped.
+    private static func demandOnly(_ known: [String], in value: HCLValue, of what: String) throws(APIError) {
+        guard let fields = value.fields else { throw APIError(400, "\(what) must be an object, not \(value.kind)") }
+        guard let unknown = fields.first(where: { !known.contains($0.name) }) else { return }
+        let names: String = known.joined(separator: ", ")
+        throw APIError(400, "\(what) has no field \"\(unknown.name.prefix(128))\", only \(names)")
+    }
+
     /// An intention without an `Action` is deleted.
     private mutating func change(_ value: HCLValue, _ request: APIRequest) throws(APIError) {
         func text(_ field: String) -> String? { if case .text(let text)? = value[field]?.content { text } else { nil } }
-        let written: String? = text("Action")
-        let action: Intention.Action? = written.flatMap(Intention.Action.init)
+        try Self.demandOnly(["Source", "Destination", "Action"], in: value, of: "an intention")
+        let action: Intention.Action? = text("Action").flatMap(Intention.Action.init)
         guard let source = text("Source").map({ IntentionSource($0) }),
-            let destination = text("Destination"), (written == nil) == (action == nil)
+            let destination = text("Destination"), (value["Action"] == nil) == (action == nil)
         else {
             throw APIError(400, "an intention needs a Source and a Destination. Its Action is allow, deny, or left out")
         }
         try request.require(.read(.intention, destination))
+        // The write refuses this, too.
+        if self.isUnreadable(destination, isAfter: true) {
+            throw APIError(400, "the intentions for \"\(destination)\" were written by a newer version")
+        }
         let old: ConfigEntry? = self.entry(destination, isAfter: true)
         var intentions: [Intention] = (old?.allIntentions ?? []).filter {
             $0.peer != source.peer || $0.source.asciiLowercased != source.name.asciiLowercased
@@ -90,9 +103,27 @@ struct CallPlan {
         do { return try make() } catch { throw APIError(400, error.text) }
     }
 
+    /// Nil also for one that can't be read.
     private func entry(_ name: String, isAfter: Bool) -> ConfigEntry? {
         if isAfter, let changed = self.changes[ConfigEntry.documentName(name)] { return changed }
         return self.registry.configEntry(.serviceIntentions, name).value
+    }
+
+    private func isUnreadable(_ name: String, isAfter: Bool) -> Bool {
+        let key: String = ConfigEntry.documentName(name)
+        if isAfter, self.changes[key] != nil { return false }
+        let stored: Document? = self.registry.document(ConfigEntry.Kind.serviceIntentions.rawValue, namedExactly: key)
+            .value
+        return stored.map { ConfigEntry($0) == nil } ?? false
+    }
+
+    /// What the proxies obey: an entry that can't be read denies everyone.
+    private func enforced(_ name: String, fromPeer peer: String?, isAfter: Bool) throws(APIError) -> ConfigEntry? {
+        guard self.isUnreadable(name, isAfter: isAfter) else { return self.entry(name, isAfter: isAfter) }
+        let deny: Intention = .init(source: Intention.anyone, destination: name, rule: .action(.deny), peer: peer)
+        return try Self.valid { () throws(ConfigEntryError) in
+            try ConfigEntry.holding([deny], toward: name, replacing: nil)
+        }
     }
 
     /// The rules toward one destination, before the change and after it.
@@ -109,36 +140,36 @@ struct CallPlan {
         }
     }
 
-    /// - Parameter everyone: the entry for `*`, before and after.
-    private func compare(_ destination: String, fromPeer peer: String?, _ everyone: [ConfigEntry?]) -> Comparison {
-        let rules: [DestinationRules] = zip([false, true], everyone).map { isAfter, everyone in
-            DestinationRules(
-                toward: destination, fromPeer: peer,
-                in: [self.entry(destination, isAfter: isAfter), everyone].compactMap { $0 },
-                fallback: self.fallback)
+    private func compare(_ destination: String, fromPeer peer: String?) throws(APIError) -> Comparison {
+        func rules(isAfter: Bool) throws(APIError) -> DestinationRules {
+            let own: ConfigEntry? = try self.enforced(destination, fromPeer: peer, isAfter: isAfter)
+            let everyone: ConfigEntry? = try self.enforced(Intention.anyone, fromPeer: peer, isAfter: isAfter)
+            return DestinationRules(
+                toward: destination, fromPeer: peer, in: [own, everyone].compactMap { $0 }, fallback: self.fallback)
         }
-        return Comparison(rules[0], rules[1])
+        return Comparison(try rules(isAfter: false), try rules(isAfter: true))
     }
 
-    private var everyone: [ConfigEntry?] { [false, true].map { self.entry(Intention.anyone, isAfter: $0) } }
-
     /// See `CallList.Restricted`.
-    var restricted: [String] {
-        let everyone: [ConfigEntry?] = self.everyone
-        return self.destinations.sorted().filter { name in
+    func restricted() throws(APIError) -> [String] {
+        var found: Set<String> = []
+        for name in self.destinations {
             let peers: [String?] = self.entry(name, isAfter: false)?.allIntentions.map(\.peer) ?? []
-            return Set(peers + [nil]).contains { !self.compare(name, fromPeer: $0, everyone).marks.then.latest.isEmpty }
+            for peer in Set(peers + [nil]) where !found.contains(name) {
+                if try !self.compare(name, fromPeer: peer).marks.then.latest.isEmpty { found.insert(name) }
+            }
         }
+        return found.sorted()
     }
 
     /// The rows whose calls the change would treat otherwise.
-    func changed(_ rows: [CallRow]) -> [CallRow] {
-        let everyone: [ConfigEntry?] = self.everyone
+    func changed(_ rows: [CallRow]) throws(APIError) -> [CallRow] {
         var known: [[String?]: Comparison] = [:]
+        for row in rows where known[[row.Destination, row.SourcePeer]] == nil {
+            known[[row.Destination, row.SourcePeer]] = try self.compare(row.Destination, fromPeer: row.SourcePeer)
+        }
         return rows.compactMap { row in
-            let key: [String?] = [row.Destination, row.SourcePeer]
-            let found: Comparison = known[key] ?? self.compare(row.Destination, fromPeer: row.SourcePeer, everyone)
-            known[key] = found
+            guard let found = known[[row.Destination, row.SourcePeer]] else { return nil }
             let now: DestinationRules.Admission = found.now.admission(of: row.Source)
             let then: DestinationRules.Admission = found.then.admission(of: row.Source)
             if now == then { return nil }
