@@ -27,11 +27,28 @@ public struct PermissionScope: Sendable, Equatable, Codable {
         case .exact(let text), .prefix(let text):
             // A deny stands for the path that these forms lead to.
             if !text.hasPrefix("/") || text.contains("%") || text.contains("//") || text.contains("/.") { break }
-            start = text.prefix { $0.isASCII && ($0.isLetter || $0.isNumber || "/-._~".contains($0)) }
+            start = text.prefix(while: Self.isPlain)
         }
         // A deny of `/admin/` also takes `/admin`.
         let path: String = "/" + start.lowercased().split(separator: "/").joined(separator: "/")
         return self.methods.isEmpty ? [path] : Set(self.methods.map { $0.lowercased() + path })
+    }
+
+    /// Each request that begins with one of these is among its requests: `/Orders`, or `GET/orders?` for one method and an exact path.
+    public var certainBeginnings: [String] {
+        let (path, end): (String, String)
+        switch self.path {
+        case .any: (path, end) = ("/", "")
+        case .prefix(let text): (path, end) = (text, "")
+        case .exact(let text): (path, end) = (text, "?")
+        case .regex: return []
+        }
+        guard self.others.isEmpty, path.hasPrefix("/"), path.allSatisfy(Self.isPlain) else { return [] }
+        return (self.methods.isEmpty ? [""] : self.methods).map { $0 + path + end }
+    }
+
+    private static func isPlain(_ character: Character) -> Bool {
+        character.isASCII && (character.isLetter || character.isNumber || "/-._~".contains(character))
     }
 
     /// False unless it is plain to see that this has each request of the other.

@@ -2,7 +2,7 @@ import MeshPolicy
 
 /// The mark of each caller of one service. A caller gets a new one when it loses access.
 ///
-/// If it loses only some paths or methods, its mark gains a loss instead: a tab, a mark, and one of `PermissionScope.beginnings`. So its other
+/// If it loses only some paths or methods, its mark gains a loss instead: a tab, a mark, and the beginning of these requests. So its other
 /// requests go on.
 public struct CallerMarks: Sendable, Equatable, Codable {
     /// The mark with which all began.

@@ -19,6 +19,8 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
     /// The requests that the step of each permission is about. Nil if requests are not read.
     private var scopes: [String: PermissionScope]?
 
+    private static let maxKept: Int = 16
+
     public var marks: CallerMarks { self.revoked ?? CallerMarks(first: self.mark) }
 
     /// - Parameters:
@@ -68,7 +70,8 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
         return (requests[caller] ?? requests[Intention.anyone] ?? []).contains { $0.hasPrefix("+") }
     }
 
-    /// The `PermissionScope.beginnings` of what the caller may have lost. `*` stands for those without rules of their own.
+    /// The `PermissionScope.beginnings` of what the caller may have lost, each followed by some that it certainly keeps.
+    /// `*` stands for those without rules of their own.
     private func lost(by caller: String, since last: ConnectionGate) -> Set<String> {
         let all: Set<String> = [PermissionScope.anyBeginning]
         guard let requests = self.requests, let earlier = last.requests else {
@@ -77,6 +80,8 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
         let new: [String] = requests[caller] ?? requests[Intention.anyone] ?? []
         let old: [String] = earlier[caller] ?? earlier[Intention.anyone] ?? []
         if new == old { return [] }
+        // These steps decide before any deny.
+        let kept: [String] = new.prefix { $0.hasPrefix("+") }.flatMap { self.scopes?[$0]?.certainBeginnings ?? [] }
         // A step that allowed loses nothing if another one includes it now, and no further deny stands before that.
         let parts: [Set<String>] = old.indices.filter { old[$0].hasPrefix("+") }.map { (place: Int) -> Set<String> in
             guard let scope = last.scopes?[old[place]] else { return all }
@@ -86,7 +91,7 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
             let denied: Set<String> = Set(denies.flatMap { self.scopes?[$0]?.beginnings ?? all })
             return denied.isSuperset(of: all) ? scope.beginnings : denied
         }
-        return Set(parts.joined())
+        return Set(parts.joined().map { ([$0] + kept.prefix(Self.maxKept)).joined(separator: " ") })
     }
 }
 

@@ -93,7 +93,7 @@ def test_a_deny_of_some_requests_ends_only_the_streams_that_may_be_among_them(me
         ({"Methods": ["DELETE"]}, []),
         ({"PathExact": "/feed/chat", "Methods": ["GET"]}, ["/feed/chat?room=/feed/admin/%2F"]),
         ({"PathPrefix": long}, [long + "/a"]),
-        ({"PathRegex": "/feed/[0-9]+"}, ["/feed/7"]),
+        ({"PathRegex": "/feed/[0-9]+"}, ["/feed/7", "/feed/me%40x"]),
     ]
 
     def write(denies):
@@ -121,6 +121,17 @@ def test_a_deny_of_some_requests_ends_only_the_streams_that_may_be_among_them(me
             left -= set(ended)
             eventually(running, left.issuperset)
             stays(lambda left=left: running() == left, seconds=GRACE if left else 0)
+
+        write([])
+        eventually(lambda: listen("/feed/7").is_served())
+        kept = {"/feed/chat/a%20b", "/feed/one?a=b"}
+        streams = {path: listen(path) for path in [*kept, "/feed/Chat", "/feed/one/more", "/feed/put"]}
+        assert all(one.is_served() for one in streams.values())
+        narrow = [{"PathPrefix": "/feed/chat"}, {"PathExact": "/feed/one", "Methods": ["GET"]}, {"Methods": ["PUT"]}]
+        sources = [{"Name": source, "Permissions": [{"Action": "allow", "HTTP": one} for one in narrow]}]
+        mesh.write({"Kind": "service-intentions", "Name": "feed", "Sources": sources})
+        eventually(running, kept.issuperset)
+        stays(lambda: running() == kept, seconds=GRACE)
 
 
 def test_thousands_of_denies_below_a_wildcard_hold_in_the_handshake(mesh):

@@ -178,9 +178,12 @@ struct ConnectionGateTests {
                 let source = String(request.prefix(1))
                 let (new, old) = (next.marks[source].split(separator: "\t"), gate?.marks[source] ?? "")
                 let losses = new.dropFirst().filter { !old.contains($0) }.map { $0.dropFirst(8) }
-                let forms = [request.dropFirst().lowercased(), String(request.drop { $0 != "/" })]
-                let isEnded =
-                    !old.hasPrefix(new[0]) || losses.contains { loss in forms.contains { $0.hasPrefix(loss) } }
+                let forms = [request.dropFirst(), request.drop { $0 != "/" }].map { $0 + "?" }
+                let isLost = losses.map { $0.split(separator: " ") }.contains { words in
+                    forms.contains { $0.lowercased().hasPrefix(words[0]) }
+                        && !words.dropFirst().contains { kept in forms.contains { $0.hasPrefix(kept) } }
+                }
+                let isEnded = !old.hasPrefix(new[0]) || isLost
                 #expect(isEnded, "\(request) after \(intentions)")
             }
             (gate, allowed) = (next, now)

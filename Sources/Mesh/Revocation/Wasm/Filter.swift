@@ -23,6 +23,7 @@ let markLength: Int = 8
 let newline: UInt8 = 10
 let exclamationMark: UInt8 = 33
 let tab: UInt8 = 9
+let space: UInt8 = 32
 let slash: UInt8 = 47
 let questionMark: UInt8 = 63
 
@@ -213,7 +214,7 @@ func endStreams(of root: ContextID, at now: UInt64) -> Bool {
                 return
             }
             let isLost: Bool = line.hasLoss { loss in
-                stream.request.mayBegin(with: loss.dropFirst(markLength)) && !old.hasLoss { $0.elementsEqual(loss) }
+                stream.request.mayBe(among: loss.dropFirst(markLength)) && !old.hasLoss { $0.elementsEqual(loss) }
             }
             stream.state = isLost ? .revoked(root, deadline: deadline) : .open
         case .revoked(root, let deadline):
