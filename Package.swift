@@ -98,6 +98,7 @@ let modules: [Module] = [
             "AccessPolicy",
         ],
         testImports: ["Protocol", "HCL"], optimized: false),
+    Module(path: "Mesh/GatewayGuards", imports: ["MeshPolicy"], tested: false),
     Module(path: "Mesh/MeshAddresses", tested: false),
     Module(path: "Kubernetes/KubeMapping", imports: ["JSON", "MeshAddresses", "Units"], optimized: false),
     Module(
@@ -309,7 +310,7 @@ let modules: [Module] = [
             "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
             "CatalogFilters", "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA",
             "LocalAgent", "Files", "Transport", "MeshAddresses", "Threads", "Sockets", "EnvoyMetrics",
-            "EnvoyMessages", "Revocation", "CallRecord", "Calls",
+            "EnvoyMessages", "Revocation", "CallRecord", "Calls", "GatewayGuards",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testImports: ["HCL"]),

@@ -78,7 +78,7 @@ extension PathMatch {
     }
 
     /// Nil when the expression would be too large. Validation rejects such rules, but an entry may be older than this check.
-    var spelled: Expression? {
+    public var spelled: Expression? {
         switch self {
         case .any: Expression(".*")
         case .exact(let text): Expression { Self.spelled(text, $0) + EquivalentSpellings.path.end($0) }

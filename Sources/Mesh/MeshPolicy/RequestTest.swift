@@ -74,7 +74,7 @@ public struct Expression: Sendable, Equatable {
 
     /// - Parameter make: receives an expression for any single byte. A dot is not enough: it does not match invalid
     ///   UTF-8, so such a byte could hide the text after it.
-    init?(_ make: (_ anyByte: String) -> String) {
+    public init?(_ make: (_ anyByte: String) -> String) {
         // `Pattern` matches characters, not bytes.
         guard let pattern = try? Pattern("\\A(?:\(make("(?s:.)")))\\z") else { return nil }
         self.text = make(#"\C"#)

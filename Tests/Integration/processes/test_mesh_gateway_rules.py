@@ -126,6 +126,18 @@ def test_no_spelling_of_a_guarded_path_reaches_its_instances_under_another_name(
     assert [visit("a", one).status for one in ("//admin", "/Admin", "/%2Fadmin")] == [403] * 3
 
 
+@pytest.mark.parametrize("test", [("exact", "del"), ("regex", "del.*"), ("present", "")])
+def test_no_spelling_of_a_guarded_query_gets_through_an_open_rule(mesh, visit, test):
+    query = {"Match": test[0], "Name": "op", **({"Value": test[1]} if test[1] else {})}
+    guarded = {"Matches": [{**path("prefix", "/q"), "Query": [query]}], "Filters": {"JWT": JWT}, "Services": SHOP}
+    mesh.write(route("a", guarded, {"Services": SHOP}))
+    for target in ["/other?op=%64el", "/q?top=del&a=%20&b%5B%5D=1"] + ["/q?op=get&a=%20"] * (test[0] != "present"):
+        eventually(lambda target=target: visit("a", target).text, target.__eq__)
+    queries = ["op=del", "op=%64el", "%6Fp=del", "op=a&op=del", "op&op=del", "a=b&o%70=de%6c&c", "a=b;op=del"]
+    targets = [f"{start}?{one}" for start in ("/q", "//Q") for one in queries]
+    assert [one for one in targets if visit("a", one).status != 403] == []
+
+
 def test_a_rewrite_is_no_way_to_a_guarded_path_or_out_of_its_folder(mesh, visit):
     def rewriting(prefix, new, **filters):
         filters["URLRewrite"] = {"Path": new}
@@ -135,7 +147,11 @@ def test_a_rewrite_is_no_way_to_a_guarded_path_or_out_of_its_folder(mesh, visit)
     mesh.write(route("b", rewriting("/", "/public/")))
     styles = {"Matches": [path("regex", r"/.*\.css")], "Services": SHOP}
     mesh.write(route("c", styles, {"Filters": {"JWT": JWT}, "Services": SHOP}))
+    admin = {"Matches": [path("prefix", "/admin")], "Filters": {"JWT": JWT}, "Services": SHOP}
+    mesh.write(route("d", admin, rewriting("/version1", "/"), rewriting("/meant", "/admin/docs")))
     honest = [
+        ("d", "/version1/cart", "/cart"),
+        ("d", "/meant/a", "/admin/docs/a"),
         ("a", "/api/a%2Fb", "/a%2Fb"),
         ("b", "/a%2F.git?next=/../b", "/public/a%2F.git?next=/../b"),
         ("c", "/a.css?v=1;2", "/a.css?v=1;2"),
@@ -143,6 +159,7 @@ def test_a_rewrite_is_no_way_to_a_guarded_path_or_out_of_its_folder(mesh, visit)
     for host, target, seen in honest:
         eventually(lambda host=host, target=target: visit(host, target).text, seen.__eq__)
     evasive = [("a", f"/api{one}admin") for one in ["", "/", "//", "/%2F", "%2F", "/a/..%2F", "//x/", "//x//"]]
+    evasive += [("d", f"/version1{one}admin") for one in ["", "/", "//", "/%2F", "//x/"]]
     evasive += [("b", one) for one in ["/..%2Fsecret", "/a%2F..?q", "/%252e%252e/secret"]]
     evasive += [("c", f"/admin{one}.css") for one in [";", "%3B", "%3F", "%23"]]
     assert [one for one in evasive if visit(*one).status != 403] == []

@@ -1,5 +1,6 @@
 import EnvoyMessages
 import EnvoyProtocol
+import GatewayGuards
 import MeshPolicy
 import SwiftProtobuf
 import Units
@@ -58,12 +59,19 @@ extension ProxySnapshot {
             host.routes = self.redirectsToHTTPS(host.domains)
             let all: [APIGateway.Route] = settings.routes + settings.inherited
             let routes: [UpstreamRouting.Route] = all.map { self.route($0) }
-            let rewritten: Set<String> = Set(routes.compactMap(\.prefixRewrittenToFolder))
             if !all.allSatisfy(\.match.takesAllPaths) { host.routes.append(EnvoyRoute(refusing: .hiddenDots)) }
             // Several clusters share instances, such as that of a subset and that of its service.
             let reached: [[ServiceIdentity]] = routes.map { $0.legs.flatMap { services[$0.cluster] ?? [] } }
             let later: [Set<TokenRequirement?>] = TokenRequirement.rivals(of: all.map(\.token), leadingTo: reached)
-            for (written, (route, rivals)) in zip(all, zip(routes, later)) {
+            for (number, (written, route)) in zip(all, routes).enumerated() {
+                let rivals: Set<TokenRequirement?> = later[number]
+                for other in all.indices
+                where route.rewrites != [""] && ![nil, written.token].contains(all[other].token) {
+                    guard reached[other].contains(where: reached[number].contains) else { continue }
+                    host.routes += routes[other].match
+                        .reached(through: route.match, rewrites: route.rewrites, own: routes[other].rewrites)
+                        .map(EnvoyRoute.init(refusing:))
+                }
                 clusters.formUnion(route.legs.map(\.cluster))
                 var messages = try route.messages(crossing)
                 if let token = written.token {
@@ -75,11 +83,9 @@ extension ProxySnapshot {
                     host.routes += route.match.unclear.map(EnvoyRoute.init(refusing:))
                 }
                 host.routes += messages
-                if written.token != nil, !rivals.isEmpty, !route.match.takesAllPaths {
-                    let spelled: [RouteMatch] =
-                        [route.match.inAnySpelling] + route.match.inAnySpelling(afterRewriteOf: rewritten)
-                    host.routes += spelled.map(EnvoyRoute.init(refusing:))
-                }
+                guard written.token != nil, !rivals.isEmpty else { continue }
+                let spelled: [RouteMatch] = route.match.takesAllPaths ? [] : [route.match.inAnySpelling]
+                host.routes += (spelled + route.match.withQueryInAnySpelling).map(EnvoyRoute.init(refusing:))
             }
             return host
         }
@@ -129,13 +135,9 @@ extension ProxySnapshot {
 }
 
 extension UpstreamRouting.Route {
-    /// Its prefix, if a rewrite can make a segment of the bytes after that.
-    fileprivate var prefixRewrittenToFolder: String? {
-        let replacements: [String] = [self.prefixRewrite] + self.legs.map(\.prefixRewrite)
-        guard case .prefix(let prefix)? = self.match.path, replacements.contains(where: { $0.hasSuffix("/") }) else {
-            return nil
-        }
-        return prefix
+    /// Those of its legs. Empty stands for none.
+    fileprivate var rewrites: [String] {
+        Set(self.legs.map { $0.prefixRewrite.isEmpty ? self.prefixRewrite : $0.prefixRewrite }).sorted()
     }
 }
 

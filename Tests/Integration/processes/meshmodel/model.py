@@ -1,5 +1,6 @@
 """The model: what may become of a call, given the entries."""
 
+import itertools
 import re
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -220,12 +221,31 @@ def chosen(entries: Entries, call: Call) -> gateways.Choice | int:
     def has_path(http: Block) -> bool:
         return bool(http.get("PathExact") or http.get("PathRegex") or http.get("PathPrefix", "/") != "/")
 
+    def rewrites(choice: gateways.Choice) -> set[str]:
+        return {leg.rewrite or "" for leg in route_of_rule(entries, choice.http, choice.rule).legs}
+
+    def leads_into(own: gateways.Choice, other: gateways.Choice) -> bool:
+        """The rewrite of a rule turns the call into one for a rule with another JWT."""
+        kind = next((kind for kind in ("PathExact", "PathPrefix") if other.http.get(kind)), "")
+        if not (kind and other.demand and other.demand != own.demand and targets(own) & targets(other)):
+            return False
+        if own.http.get("PathExact") or own.http.get("PathRegex"):
+            return False
+        for new, written in itertools.product(rewrites(own) - {""}, rewrites(other)):
+            folder, guarded = new.removesuffix("/"), written or other.http[kind]
+            path, http = rewritten(own.http, new, call).path, {**other.http, kind: guarded.removeprefix(folder)}
+            is_below = guarded.startswith(folder + "/") and http[kind] != "/" and path.startswith(folder + "/")
+            if is_below and any(matches(http, call.but(path=one)) for one in readings(http, path[len(folder) :])):
+                return True
+        return False
+
     # Differs: `//` and `%2F` in paths
     if hides_dots(call.path) and any(has_path(one.http) for one in choices):
         return DENIED
     for place, one in enumerate(choices):
         if matches(one.http, call):
-            return DENIED if is_unclear(one.http, call.path) and any(rivals(place)) else one
+            is_doubtful = is_unclear(one.http, call.path) and any(rivals(place))
+            return DENIED if is_doubtful or any(leads_into(one, other) for other in choices) else one
         fits = any(matches(one.http, call.but(path=path)) for path in readings(one.http, call.path))
         if fits and one.demand and rivals(place):
             return DENIED
