@@ -12,7 +12,7 @@ import Registry
 import Sockets
 import Units
 
-/// Keeps a new upstream away from the ports and sockets of others. Equal ports or paths may mean different networks or files. So
+/// Keeps a new sidecar or upstream away from the ports and sockets of others. Equal ports or paths may mean different networks or files. So
 /// only those count at which this process finds a listener.
 struct TakenListeners {
     let agent: any LocalAgentAPI
@@ -23,6 +23,14 @@ struct TakenListeners {
             request.caller.permits(.write(.service, definition.name))
         else { return }
         let (state, node): (LocalState, String) = (await self.agent.state(), self.api.cluster.identity.advertiseAddress)
+        if let other = state.otherSidecar(atPortOf: definition, node: node),
+            await (try? SocketAddress(ipAddress: node, port: Int(min(other.port, 65535))))?.isTaken() == true
+        {
+            throw APIError(
+                400,
+                "the sidecar of \(definition.name) can't have the port \(other.port), because \(other.id) listens there: "
+                    + "choose another one, or deregister that sidecar")
+        }
         for listener in state.newListeners(of: definition, node: node) {
             let address: SocketAddress? =
                 switch listener.place {

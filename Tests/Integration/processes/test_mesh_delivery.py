@@ -469,6 +469,24 @@ def test_an_upstream_gets_no_port_of_a_service_without_a_sidecar(cluster, is_ser
             agent.ask(f"/v1/agent/service/deregister/{name}", "PUT")
 
 
+def test_a_sidecar_gets_no_port_at_which_that_of_another_service_runs(mesh):
+    api = mesh.service("api")
+    api.envoy.wait()
+
+    def register(name):
+        sidecar = {"Port": api.sidecar_port, "Check": {"TTL": "1h"}}
+        definition = {"Name": name, "ID": "second", "Port": 1, "Connect": {"SidecarService": sidecar}}
+        answer = api.node.ask("/v1/agent/service/register", "PUT", definition)
+        api.node.ask("/v1/agent/service/deregister/second", "PUT")
+        return answer
+
+    assert "because api-sidecar-proxy listens there" in register("other").text
+    # A new instance may be registered before the old one stops.
+    assert register("api").ok
+    api.envoy.process.kill()
+    eventually(lambda: register("other").ok)
+
+
 def test_the_built_in_proxy_keeps_its_neighbors_while_the_agent_is_away(mesh):
     mesh.allow("web", "api")
     api, web = mesh.service("api", envoy=False), mesh.service("web", envoy=False, upstreams=["api"])

@@ -149,6 +149,27 @@ extension LocalState {
         return UpstreamListener.all(of: sidecar).filter { $0.mayBeVisible(on: node) && !known.contains($0.place) }
     }
 
+    /// The sidecar of another service that is registered with the port of the definition's sidecar, both in this node's network.
+    public func otherSidecar(atPortOf definition: ServiceDefinition, node: String) -> LogService? {
+        var sidecar: ServiceDefinition = definition
+        if let written = definition.sidecar.first, let id = definition.sidecarID {
+            sidecar = (try? SidecarDefaults.fill(written, id: id, port: written.port, parent: definition)) ?? definition
+        }
+        func service(of json: [UInt8], at address: String) -> String? {
+            let proxy = ProxyBlock(stored: json)
+            let isHere: Bool = proxy.config["bind_address"] == nil && proxy.config["bind_port"] == nil
+            return isHere && ["", node].contains(address) ? proxy.destinationServiceName : nil
+        }
+        guard sidecar.kind == "connect-proxy", sidecar.port > 0,
+            self.service(sidecar.effectiveID)?.port != sidecar.port,
+            let own = service(of: sidecar.proxyJSON, at: sidecar.address)
+        else { return nil }
+        return self.services.first { (row: LogService) -> Bool in
+            row.port == sidecar.port && row.kind == "connect-proxy"
+                && ![nil, own].contains(service(of: Array(row.proxyJson), at: row.address))
+        }
+    }
+
     /// The id of another registration that names the listener's place. It reads all services.
     public func holder(of listener: UpstreamListener, node: String, isSameFile: (String, String) -> Bool) -> String? {
         self.services.first { (row: LogService) -> Bool in
