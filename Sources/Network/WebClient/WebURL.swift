@@ -126,8 +126,11 @@ public struct WebURL: Sendable, Equatable {
     private static func target(of rest: Substring) -> String {
         let digits = Array("0123456789ABCDEF".utf8)
         var target: [UInt8] = rest.utf8.first == UInt8(ascii: "/") ? [] : [UInt8(ascii: "/")]
+        var isPath: Bool = true
         for byte in rest.utf8.prefix(while: { $0 != UInt8(ascii: "#") }) {
-            if byte <= 0x20 || byte >= 0x7F || "\"<>\\^`{|}".utf8.contains(byte) {
+            // Consul sends a query as it is written.
+            isPath = isPath && byte != UInt8(ascii: "?")
+            if byte <= 0x20 || byte >= 0x7F || isPath && "\"<>\\^`{|}".utf8.contains(byte) {
                 target += [UInt8(ascii: "%"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
             } else {
                 target.append(byte)

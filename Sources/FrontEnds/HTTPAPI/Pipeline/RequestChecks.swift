@@ -62,8 +62,10 @@ extension APIRequest {
             throw APIError(400, "Invalid header: \"X-Consul-Partition\" - Partitions are a Consul Enterprise feature")
         }
         if self.query.isEmpty { return }
-        if let namespace = self.query.first("ns"), !namespace.isEmpty, namespace != "default" {
-            throw APIError(400, "Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature")
+        // Nomad uses the long name. A write with it must not reach the default namespace.
+        for name in self.method.isRead ? ["ns"] : ["ns", "namespace"] {
+            guard let namespace = self.query.first(name), !namespace.isEmpty, namespace != "default" else { continue }
+            throw APIError(400, "Invalid query parameter: \"\(name)\" - Namespaces are a Consul Enterprise feature")
         }
         if let partition = self.query.first("partition"), !partition.isEmpty, partition != "default" {
             throw APIError(
