@@ -35,9 +35,10 @@ extension RouteMatch.Test {
                 Self.spelled(self.name[..<place]) + Self.escaped(self.name[place])
                     + Self.spelled(self.name[place...].dropFirst())
             }
-            let repeated: String = "\(name)(?:[=&;]\(anyByte)*)?[&;]\(name)"
+            // Envoy sees no parameter after a semicolon.
+            let later: String = "(?:\(name)(?:[=&;]\(anyByte)*)?&|\(anyByte)*;)\(name)"
             parameter =
-                "(?:(?:\((escapedNames + [repeated]).joined(separator: "|")))\(anyValue)|\(name)=[^&]*[%+;]\(anyByte)*)"
+                "(?:(?:\((escapedNames + [later]).joined(separator: "|")))\(anyValue)|\(name)=[^&]*[%+;]\(anyByte)*)"
         }
         return "[^?]*\\?\(skip)\(parameter)"
     }
