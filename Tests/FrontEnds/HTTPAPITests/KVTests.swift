@@ -198,6 +198,11 @@ import Testing
                 "GET", "/v1/kv/a?ns=team",
                 "400 Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature"
             ),
+            ("GET", "/v1/kv/a?namespace=team", "404 "),
+            (
+                "DELETE", "/v1/kv/a?recurse&namespace=team",
+                "400 Invalid query parameter: \"namespace\" - Namespaces are a Consul Enterprise feature"
+            ),
         ])
     func refusalsUseConsulsTexts(_ method: String, _ target: String, _ expected: String) async {
         #expect(await self.fixture.ask(method, target).short == expected)

@@ -8,7 +8,7 @@ import WebClient
             ("http://a", "a:80", "/"), ("HTTPS://a?x=1", "a:443", "/?x=1"), ("http://u:p@A:8080/x#f", "A:8080", "/x"),
             ("http://:8080/x", "localhost:8080", "/x"), ("http://a:/", "a:80", "/"), ("http://[::1]/", "[::1]:80", "/"),
             ("http://[fe80::1%25eth0]:1/", "[fe80::1]:1", "/"),
-            ("http://a/b c?d=\"é%20\"", "a:80", "/b%20c?d=%22%C3%A9%20%22"),
+            ("http://a/b c|?d=\"é%20|\"", "a:80", "/b%20c%7C?d=\"%C3%A9%20|\""),
             ("http://a/x@y:z//w", "a:80", "/x@y:z//w"),
         ])
     func parts(text: String, address: String, target: String) throws {
