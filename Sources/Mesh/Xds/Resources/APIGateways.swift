@@ -63,10 +63,10 @@ extension ProxySnapshot {
             // Several clusters share instances, such as that of a subset and that of its service.
             let reached: [[ServiceIdentity]] = routes.map { $0.legs.flatMap { services[$0.cluster] ?? [] } }
             let later: [Set<TokenRequirement?>] = TokenRequirement.rivals(of: all.map(\.token), leadingTo: reached)
+            let guarded: [Int] = all.indices.filter { all[$0].token != nil }
             for (number, (written, route)) in zip(all, routes).enumerated() {
                 let rivals: Set<TokenRequirement?> = later[number]
-                for other in all.indices
-                where route.rewrites != [""] && ![nil, written.token].contains(all[other].token) {
+                for other in route.rewrites == [""] ? [] : guarded where all[other].token != written.token {
                     guard reached[other].contains(where: reached[number].contains) else { continue }
                     host.routes += routes[other].match
                         .reached(through: route.match, rewrites: route.rewrites, own: routes[other].rewrites)
